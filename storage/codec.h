@@ -4,7 +4,7 @@
  *     {
  *         codec_u32(c, &r->group_id);
  *         codec_require(c, r->group_id != 0);
- *         if (codec_tail(c, codec_omit_below(c, DELIVERY_LEVEL, r->rate != 0)))
+ *         if (codec_tail(c, codec_omit_below(c, RATE_LEVEL, r->rate != 0)))
  *             codec_u32(c, &r->rate);
  *     }
  *
@@ -13,9 +13,9 @@
  * assign to it only if codec_is_decoding(). The first error is kept in the reader or writer (base/wire.h), so
  * these functions return none, and the caller checks once at the end.
  *
- * An encoder works for a given cluster level. Every field that is newer than its record or command passes
- * through codec_omit_below or codec_refuse_below, so the bytes never contain anything that a server of that
- * level cannot parse. A decoder accepts all levels of this build. */
+ * An encoder works for a given cluster level. Every field that is newer than SERVICE_LEVEL passes through
+ * codec_omit_below or codec_refuse_below, so the bytes never contain anything that a server of that level
+ * cannot parse. A decoder accepts all levels of this build. */
 #ifndef STORAGE_CODEC_H
 #define STORAGE_CODEC_H
 

@@ -5,7 +5,7 @@
 #include "api/handlers/paging.h"
 #include "api/inventory/lookup.h"
 
-/* Without a limit, one page holds every bar that a cluster below REMOVALS_LEVEL can have. */
+/* The size of a page if the request sets no limit. */
 enum { BARRED_PAGE_MAX = BARRED_FIRST };
 
 struct page {

@@ -216,10 +216,9 @@ static void check_policy(struct explanation *e)
         add_step(e, MARK_ODD, "check datapath.direction in gm-agent.conf, or wait for the rekey",
                  "the branch is in %s mode, but the group's mode is %s",
                  setting_word("mode", e->report->mode), setting_word("mode", group->mode));
-    /* An agent receives all deny entries, except an older one under the routers profile. */
+    /* Only an agent receives all deny entries. */
     const bool is_limited =
-        report != NULL ? !report->mode_known && group->profile == GROUP_PROFILE_ROUTERS
-                       : e->subject->member != NULL && e->subject->member->peer_level == PEER_FOREIGN;
+        report == NULL && e->subject->member != NULL && e->subject->member->peer_level == PEER_FOREIGN;
     json_t *warnings = view_warnings(json_array(), group, is_limited);
     e->step = "Group settings";
     for (size_t i = 0; i < json_array_size(warnings); i++)
@@ -234,8 +233,7 @@ static void check_datapath(struct explanation *e)
                  report_datapath_name(e->report->datapath));
     else
         add_step(e, MARK_OPEN, "", "%s",
-                 e->subject->report != NULL ? "no current report"
-                                            : "not reported (third-party router or older agent)");
+                 e->subject->report != NULL ? "no current report" : "not reported (third-party router)");
 }
 
 static void check_rekeyed(struct explanation *e)

@@ -15,7 +15,7 @@ enum { OBSERVATION_SKEW_MS = 1000 }; /* between a registration and the observati
 enum { CATCH_UP_S = 90 };            /* A member that lacks a rekey has registered, or has reported again. */
 
 static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
-    [REPORT_PROBLEM_NONE] = CAUSE_TRAFFIC, /* An older agent sends only a text. */
+    [REPORT_PROBLEM_NONE] = CAUSE_TRAFFIC, /* A status stored before 0.5.0 has only a text. */
     [REPORT_PROBLEM_TRAFFIC] = CAUSE_TRAFFIC,
     [REPORT_PROBLEM_BLOCKED] = CAUSE_BLOCKED,
     [REPORT_PROBLEM_UNPROTECTED] = CAUSE_UNPROTECTED,
@@ -155,7 +155,7 @@ static void judge_report(const struct health_terms *terms, const struct member_s
     } else {
         snprintf(out->reason, sizeof(out->reason), "registered; %s",
                  out->detail == DETAIL_THIRD_PARTY ? "a third-party router sends no reports"
-                                                   : "periodic reports require gm-agent and cluster level 3");
+                                                   : "its agent has not reported its health");
         out->state = HEALTH_UNKNOWN;
     }
 }

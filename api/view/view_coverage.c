@@ -140,7 +140,7 @@ static struct coverage_acl acl_of(const struct group_config *config)
 typedef bool (*coverage_fn)(struct coverage_acl, struct coverage_acl, struct coverage_walk *);
 
 /* Lists traffic that some member encrypts under config, compared with other. Either may be NULL. In receive-only
- * mode, current agents encrypt nothing, but routers and older agents ignore the mode and follow the ACL. */
+ * mode, agents encrypt nothing, but third-party routers ignore the mode and follow the ACL. */
 static json_t *view_regions(struct collector *c, coverage_fn find, const struct group_config *config,
                             const struct group_config *other)
 {

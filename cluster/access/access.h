@@ -9,15 +9,15 @@
  *
  * The decision reads the peer's claim (identity, address and "proof", the type of credential), the bars
  * (bars.h), credentials, branches and the group's settings. A withdrawal is a change that may end a party's
- * access. The *_LEVEL constants are cluster levels (storage/levels.def); holders are recorded from level 4.
+ * access. The *_LEVEL constants are cluster levels (storage/levels.h); holders are recorded from level 4.
  * A certificate's mark is a digest of its issuer and serial number. A mirrored bar is a copy of one that
  * another cluster has announced (server/announce). A trust anchor's facts are the values parsed from its
  * certificate and CRLs. The module performs no I/O. Each file calls only those listed before it:
  *
  *   inputs        anchor_facts, certificate, bar_table, bars
  *   decision      access, second_credential
- *   enforcement   affected, revoke; below cluster level 4, compat/level3_evict and compat/level3_policy
- *   exclusions    bar_edit, removals, bar_lineage; at level 3, compat/level3_branch */
+ *   enforcement   affected, revoke; for log entries below level 4, conversion/level3_evict and level3_policy
+ *   exclusions    bar_edit, removals, bar_lineage; for log entries of level 3, conversion/level3_branch */
 #ifndef CLUSTER_ACCESS_ACCESS_H
 #define CLUSTER_ACCESS_ACCESS_H
 

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "cluster/access/compat/level3_evict.h"
 #include "cluster/access/revoke.h"
+#include "cluster/conversion/level3_evict.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"

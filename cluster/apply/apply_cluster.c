@@ -1,12 +1,10 @@
 /* apply_cluster.c - commands about the whole cluster: its identity, primary, membership and level. */
 #include <string.h>
 
-#include "cluster/access/compat/level3_branch.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/handlers.h"
+#include "cluster/conversion/convert.h"
 #include "cluster/keys/apply.h"
-#include "cluster/keys/holders.h"
-#include "cluster/state/ks_departure.h"
 #include "cluster/state/ks_node.h"
 
 err_t ks_apply_cluster_init(struct ks_apply *a, const struct cmd_cluster_init *c)
@@ -84,16 +82,6 @@ static bool supports_level(const struct cmd_cluster_level_set *c, const uint8_t 
     return false;
 }
 
-/* Below KNOWN_CERTS_LEVEL, a server reports a certificate only after it has started to use it, so the records
- * may be outdated. Clearing them makes every server report again. */
-static void forget_certs(struct ks_apply *a)
-{
-    for (size_t i = 0; i < a->state->node_count; i++) {
-        a->state->nodes[i].cert = (struct node_cert){0};
-        ks_write_node(a, &a->state->nodes[i]);
-    }
-}
-
 err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_level_set *c)
 {
     struct ks_state *state = a->state;
@@ -102,29 +90,11 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
     for (size_t i = 0; i < state->node_count; i++)
         if (!supports_level(c, state->nodes[i].id))
             return E_STALE; /* This server joined after the leader had compared the builds. */
-    if (state->level < KNOWN_CERTS_LEVEL && c->level >= KNOWN_CERTS_LEVEL)
-        forget_certs(a);
-    bool converts_bars = state->level < REMOVALS_LEVEL && c->level >= REMOVALS_LEVEL;
-    bool starts_holders = state->level < HOLDERS_LEVEL && c->level >= HOLDERS_LEVEL;
-    bool widens_crls = state->level < PKI_LEVEL && c->level >= PKI_LEVEL && state->anchor_count > 0;
-    bool starts_heirs = state->level < DELETED_RESET_LEVEL && c->level >= DELETED_RESET_LEVEL;
-    bool marks_keys = state->level < SECOND_CREDENTIAL_LEVEL && c->level >= SECOND_CREDENTIAL_LEVEL;
+    const uint32_t from_level = state->level;
     ks_state_set_level(state, c->level);
-    if (converts_bars && level3_branch_upgrade(a) != E_OK)
+    if (from_level < SERVICE_LEVEL && convert_state(a, from_level) != E_OK)
         return E_NO_MEMORY;
     a->result->changed = true;
     ks_write_level(a);
-    if (state->departures.since_ms == 0)
-        ks_departure_set_complete_since(a, a->now_ms);
-    for (size_t i = 0; i < state->group_count; i++)
-        apply_upgrade_group(a, state->groups[i]);
-    struct ks_group *group;
-    for (size_t i = 0; starts_holders && (group = ks_state_nth_group(state, i)) != NULL; i++)
-        holders_upgrade(a, group);
-    for (size_t i = 0; starts_heirs && i < state->policy.removed_count; i++) /* bars_heir applies now. */
-        revoke_report(a, state->policy.removed[i],
-                      &(struct revoke_scope){.everyone = true, .no_withdrawal = true});
-    if (widens_crls || (marks_keys && state->anchor_count > 0))
-        revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .no_withdrawal = true});
     return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
 }

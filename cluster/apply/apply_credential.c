@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "cluster/access/certificate.h"
-#include "cluster/access/compat/level3_evict.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/handlers.h"
+#include "cluster/conversion/level3_evict.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_psk.h"
 

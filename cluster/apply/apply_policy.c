@@ -18,12 +18,12 @@
 #include <string.h>
 
 #include "cluster/access/access.h"
-#include "cluster/access/compat/level3_policy.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/group_change.h"
 #include "cluster/apply/handlers.h"
 #include "cluster/apply/removed_groups.h"
 #include "cluster/apply/revision_plan.h"
+#include "cluster/conversion/level3_policy.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_audit.h"
 #include "cluster/state/ks_psk.h"

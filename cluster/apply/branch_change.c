@@ -3,10 +3,10 @@
 #include <sys/param.h>
 
 #include "cluster/access/bars.h"
-#include "cluster/access/compat/level3_branch.h"
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/handlers.h"
+#include "cluster/conversion/level3_branch.h"
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_staging.h"
 

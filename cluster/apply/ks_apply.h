@@ -12,7 +12,7 @@
  * A holder is a current or former member that has a group's keys, and a bar keeps a removed member from
  * registering. A handler that may withdraw access passes the holders concerned to revoke_report(), and those
  * that have lost it are evicted when the command ends. no_withdrawal means that the change cannot affect unknown
- * holders, of which the state has no record. Each NAME_LEVEL is a cluster level (storage/levels.def).
+ * holders, of which the state has no record. Each NAME_LEVEL is a cluster level (storage/levels.h).
  *
  * handlers.h declares the handlers in apply_*.c. Each file here calls only those listed before it:
  *

@@ -33,7 +33,7 @@ struct cmd_reset_postponed {
     uint32_t group_id;
     enum obstacle obstacle; /* OBSTACLE_NONE ends the postponement. */
 };
-/* Replaces REKEY from KEYS_LEVEL on. The message may also carry only a KEK, or only deletions. */
+/* The successor of REKEY, which only old logs contain. The message may also carry only a KEK, or only deletions. */
 struct cmd_keys_made {
     struct cmd_rekey rekey; /* sid_reset: not used */
     uint32_t answers;       /* It fulfils the requests up to this number. */

@@ -9,7 +9,7 @@ struct cmd_member_registered {
     struct identity identity;
     struct endpoint endpoint;
     uint8_t key_server[NODE_ID_LEN];
-    uint16_t sid_request;        /* 0 means one with GDOI, and from RECEIVERS_LEVEL none with G-IKEv2 */
+    uint16_t sid_request;        /* 0 means one with GDOI, and none with G-IKEv2 */
     uint32_t offered_generation; /* offered in GROUPKEY-PULL message 2; E_STALE if too old */
     uint32_t offered_seq;        /* the group's sequence number then; later rekeys go to this member */
 };

@@ -10,12 +10,12 @@ enum { TALLY_ENTRY_LEN_MAX = 2 + ID_DATA_MAX + 2 };
 enum tally_outcome {
     TALLY_ACKED,
     TALLY_SILENT,
-    TALLY_PENDING, /* The entry only adds retries; from MEMBER_RETRIES_LEVEL. */
+    TALLY_PENDING, /* The entry only adds retries. */
 };
 
 struct tally_entry {
     enum tally_outcome outcome;
-    uint8_t retries; /* retransmissions that no earlier entry has counted; from MEMBER_RETRIES_LEVEL */
+    uint8_t retries; /* retransmissions that no earlier entry has counted */
     struct identity identity;
 };
 

@@ -6,7 +6,7 @@
 
 #include "cluster/state/ks_write.h"
 
-err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c); /* level 1, in compat/ */
+err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c); /* level 1, in cluster/conversion */
 err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c);
 err_t ks_apply_reset_postponed(struct ks_apply *a, const struct cmd_reset_postponed *c);
 err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c);

@@ -8,7 +8,7 @@
 /* What one server knows about a group. */
 struct outage_facts {
     const struct group_record *record;
-    const struct keys_record *keys; /* may be NULL at cluster level 1 */
+    const struct keys_record *keys; /* may be NULL if the data is not converted yet */
     bool is_pushing;                /* Its latest rekey is still being sent. */
     bool has_quorum;
     uint64_t serve_until_ms; /* the server's time limit for registrations without a quorum, or 0 */

@@ -28,7 +28,7 @@
 /* Lists at most max rekeys that can start now, and sets *next_ms to when to call again, or NEVER. */
 size_t schedule_rekeys(const struct ks_state *state, uint64_t now_ms, struct rekey_due *due, size_t max,
                        uint64_t *next_ms);
-/* Applies the rules to one group of level 2 or higher, even while it is sending a rekey. If the result is at
+/* Applies the rules to one group, even while it is sending a rekey. If the result is at
  * most now_ms, *due describes the rekey. Otherwise it is when to call again, or NEVER. */
 uint64_t schedule_group(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
                         struct rekey_due *due);

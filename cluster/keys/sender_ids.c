@@ -2,7 +2,7 @@
 
 #include <sys/param.h>
 
-#include "cluster/keys/compat/level1.h"
+#include "cluster/conversion/level1_sender_ids.h"
 
 /* Each _PART is a fraction of the ring: 8 means one eighth of all IDs. */
 enum {

@@ -39,10 +39,8 @@
  *   forecasts   outage: when traffic stops; cut_off: the members that a change of keys does not reach
  *   changes     holders: who has received the keys; apply*: committed commands
  *
- * The cluster level is the version of the replicated formats and rules that all servers support
- * (storage/levels.def). At level 1 a group has no keys_record (has_keys is false), and these files call the
- * engine in compat/ instead. From level 3 a group's delivery_kbps is not 0, which is how code that sees only
- * the group recognizes that level. */
+ * A group of an old cluster level is only replayed and shown (cluster/conversion/gate.h). At level 1
+ * it has no keys_record (has_keys is false), and below level 3 its delivery_kbps is 0. */
 #ifndef CLUSTER_KEYS_TIMELINE_H
 #define CLUSTER_KEYS_TIMELINE_H
 

@@ -97,7 +97,7 @@ static bool lists_issuer(const char *trusted, X509 *cert)
 }
 
 /* Returns the certificate for a client that has missed a rotation, or NULL. A client that lists no CAs has a
- * release from before RETIRED_CA_LEVEL, so it left the cluster before the first of these CAs was retired. */
+ * release before 0.5.0, so it left the cluster before the first of these CAs was retired. */
 static X509 *find_retired(const struct transport_tls *tls, const char *trusted)
 {
     if (trusted != NULL && lists_issuer(trusted, SSL_CTX_get0_certificate(tls->context)))

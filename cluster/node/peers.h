@@ -59,7 +59,8 @@ struct peer {
     uint64_t row_index;       /* the log index in the MSG_NODE_ROW that added this peer, or 0 */
 
     bool connected;
-    bool has_heartbeat; /* on this connection; until then, its Raft messages are ignored */
+    bool has_heartbeat; /* on this connection; until then, its other messages are ignored */
+    bool too_old;       /* Its last heartbeat was that of a build below SERVICE_LEVEL, and was ignored. */
     bool stopped;       /* It ended its last connection with an orderly shutdown. */
     uint64_t connected_ms;
     uint64_t closed_ms;      /* when it closed the connection; 0 once it has reconnected */

@@ -40,7 +40,7 @@ static bool make_command(const struct policy_edit *edit, const uint8_t node_id[N
 }
 
 /* Moves the pending commands into a blob. Only an anchor with a CRL index (proto/crypto/crl_index.h) spans
- * several blobs, and command_encode rejects such an anchor below REVOCATION_LEVEL. */
+ * several blobs. */
 static err_t flush(struct writer *pending, struct policy_commands *out)
 {
     for (size_t at = 0; at < pending->len; at += POLICY_BLOB_MAX) {

@@ -11,7 +11,7 @@ struct policy_commands {
     struct bytes blobs[POLICY_PART_MAX];
 };
 
-/* The audit records that are committed with a change, from REVISION_AUDIT_LEVEL on. */
+/* The audit records that are committed with a change. */
 struct policy_audit {
     struct audit_record *records;
     size_t count;

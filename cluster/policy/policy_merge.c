@@ -127,7 +127,7 @@ static void merge_group(struct merge *merge, const struct group_config *local,
 
 /* ---- Other items, which are taken whole from one side, and the merge itself ---- */
 
-/* At PKI_LEVEL, an unedited file adds its intermediate CAs. A base that 0.4.0 recorded matches neither side,
+/* After an upgrade, an unedited file adds its intermediate CAs. A base that 0.4.0 recorded matches neither side,
  * because its hash covers a CRL. */
 static bool only_adds_chain(const struct policy_edit *pair)
 {

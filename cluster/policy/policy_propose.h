@@ -1,5 +1,5 @@
-/* policy_propose.h - commits a policy change as one atomic revision. Any server may propose one, from cluster
- * level 2 (docs/design/decisions/revisions.md).
+/* policy_propose.h - commits a policy change as one atomic revision. Any server may propose one
+ * (docs/design/decisions/revisions.md).
  *
  * A change can be larger than one command. POLICY_PART commands therefore stage it, one after the other, and
  * POLICY_COMMIT validates and applies all parts. The change names its base revision, and is rejected if that
@@ -25,8 +25,7 @@ struct policy_maker policy_port_maker(const struct policy_port *port);
 
 /* err is E_OK, an error of policy_verify, or one of these:
  *   E_STALE        The base is outdated. If it is current, the change conflicts with a newly added branch.
- *   E_NO_QUORUM    The outcome is unknown. Repeating the change with the same ID reveals it.
- *   E_UNSUPPORTED  The cluster is below level 2. */
+ *   E_NO_QUORUM    The outcome is unknown. Repeating the change with the same ID reveals it. */
 struct policy_result {
     err_t err;
     uint8_t id[POLICY_CHANGE_ID_LEN];

@@ -1,8 +1,8 @@
 /* authority.h - the cluster CA, which issues and verifies the certificates of the key servers.
  *
- * Every server has the CA's key, so a removed server could sign a certificate in another server's name. From
- * KNOWN_CERTS_LEVEL, a certificate is therefore committed before its owner receives it, and peers accept no
- * other. The caller frees the certificates and keys that these functions return, even after an error. */
+ * Every server has the CA's key, so a removed server could sign a certificate in another server's name. A
+ * certificate is therefore committed before its owner receives it, and peers accept no other.
+ * The caller frees the certificates and keys that these functions return, even after an error. */
 #ifndef CLUSTER_SERVICES_AUTHORITY_H
 #define CLUSTER_SERVICES_AUTHORITY_H
 

@@ -100,7 +100,8 @@ static void refuse(struct join_call *call, err_t reason)
     uint8_t reply[ENROL_ANSWER_MAX];
     size_t len = 0;
     if (join_server_count_refusal(call->c))
-        event(ENROL_REFUSED, call->remote, err_text(reason));
+        event(ENROL_REFUSED, call->remote,
+              reason == E_OLD_BUILD ? "its gm-agent is older than 0.5.0; upgrade it" : err_text(reason));
     err_t err = enrol_refusal_make(reason, reply, &len);
     join_server_end_call(call, (struct bytes){reply, err == E_OK ? len : 0});
 }
@@ -118,18 +119,7 @@ static err_t authenticate(const struct join_call *call, const struct psk_record 
     return err == E_OK ? enrol_request_check(&call->enrol, key) : err;
 }
 
-/* Older members receive no ports and reject duplicates, so servers on one host are listed once. */
-static void add_server(struct enrol_grant *grant, const struct node_record *node, bool with_endpoints)
-{
-    for (size_t i = 0; i < grant->server_count && !with_endpoints; i++)
-        if (addr_equal(&grant->servers[i], &node->address))
-            return;
-    grant->endpoints[grant->server_count] = node->advertised;
-    grant->servers[grant->server_count++] = node->address;
-}
-
-static err_t fill_grant(const struct cluster *c, const struct psk_record *row, bool with_endpoints,
-                        struct enrol_grant *grant)
+static err_t fill_grant(const struct cluster *c, const struct psk_record *row, struct enrol_grant *grant)
 {
     const struct ks_group *group = ks_state_group(&c->state, row->enrolment.group_id);
     if (group == NULL)
@@ -145,8 +135,10 @@ static err_t fill_grant(const struct cluster *c, const struct psk_record *row, b
         self++;
     for (size_t i = 0; i < c->state.node_count && grant->server_count < ENROL_SERVER_MAX; i++) {
         const struct node_record *node = &c->state.nodes[(self + i) % c->state.node_count];
-        if (node->role != NODE_WITNESS && node->address.family == row->peer.addr.family)
-            add_server(grant, node, with_endpoints);
+        if (node->role == NODE_WITNESS || node->address.family != row->peer.addr.family)
+            continue;
+        grant->endpoints[grant->server_count] = node->advertised;
+        grant->servers[grant->server_count++] = node->address;
     }
     return ks_psk_open(&c->state, c->data_key, row, &grant->psk);
 }
@@ -163,7 +155,7 @@ static void on_token_consumed(void *context, const struct apply_result *result)
     struct enrol_grant grant = {0};
     err_t err = result->err == E_OK ? authenticate(call, &row, &key) : result->err;
     if (err == E_OK)
-        err = fill_grant(call->c, row, call->enrol.wants_endpoints, &grant);
+        err = fill_grant(call->c, row, &grant);
     if (err == E_OK)
         err = enrol_answer_make(&call->enrol, &key, &grant, reply, &len);
     if (err == E_OK) {

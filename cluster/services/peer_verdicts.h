@@ -14,7 +14,7 @@ struct peer_verdicts {
 void peer_verdicts_open(struct cluster *c); /* Loads the peers' saved names. Blocking. */
 /* Encodes this server's verdict. is_first is true for the first heartbeat of a connection. */
 void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first);
-/* body is NULL if the heartbeat has no verdict. Call after the heartbeat has updated peer->confirmation. */
-void peer_verdicts_on_heartbeat(struct cluster *c, const struct peer *peer, const struct bytes *body);
+/* Call after the heartbeat has updated peer->confirmation. */
+void peer_verdicts_on_heartbeat(struct cluster *c, const struct peer *peer, struct bytes body);
 
 #endif

@@ -14,7 +14,7 @@ struct ks_member {
     LIST_ENTRY(ks_member) bucket; /* of ks_group.by_credential */
     const uint8_t *key;           /* its member_row_key */
     uint16_t key_len;
-    bool psk_deleted;   /* scratch space of cluster/access/compat/level3_policy.c */
+    bool psk_deleted;   /* scratch space of cluster/conversion/level3_policy.c */
     bool is_former;     /* For ks_member_fn: it was no longer registered, but still held keys. */
     enum denial denial; /* For ks_member_fn: why it is evicted; DENIAL_NONE if it is only dropped. */
     uint64_t checksum, report_checksum; /* of its member row and its report row, as last written */

@@ -17,7 +17,7 @@
  *   comparison    ks_state_hash
  *
  * A command's proposer is the server that built it. Cluster time is the clock that commands carry. Each
- * NAME_LEVEL is the cluster level that introduced a feature (storage/levels.def). A holder is a current or
+ * NAME_LEVEL is the cluster level that introduced a feature (storage/levels.h). A holder is a current or
  * former member that has received a group's keys since its last reset. To wrap or seal a secret is to encrypt
  * it with the data key.
  *
@@ -45,7 +45,7 @@ struct ks_psk {
     uint64_t checksum;                 /* of its row, as last written */
     uint8_t key[PSK_KEY_MAX], key_len; /* its psk_row_key, not the secret */
     bool in_policy;                    /* false for the key of a branch or an enrolment */
-    bool deleted;                      /* scratch space of cluster/access/compat/level3_policy.c */
+    bool deleted;                      /* scratch space of cluster/conversion/level3_policy.c */
     uint64_t psk_changes_before;       /* the value of psk_changes before its first write */
     bool was_added;                    /* It had no secret before the change that last set one. */
     uint64_t changed_in;               /* the change_number of that change */

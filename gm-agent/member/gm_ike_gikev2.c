@@ -220,7 +220,7 @@ static struct gm_outcome on_authenticated(struct gm_ike *ike, const struct ike2_
     uint32_t seq = content->seq != 0 ? content->seq : content->policy.kek.gsa.next_message_id;
     if (err == E_OK)
         return (struct gm_outcome){GM_OUTCOME_OFFER, .policy = &content->policy, .seq = seq,
-                                   .incomplete = s->build.level >= PEER_KEEPS_SIDS ? &content->policy : NULL};
+                                   .incomplete = s->build.level >= PEER_OLDEST ? &content->policy : NULL};
     struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = err,
                                  .stuck = error != 0 ? STUCK_REFUSED : STUCK_POLICY};
     if (error == IKE2_N_REGISTRATION_FAILED)

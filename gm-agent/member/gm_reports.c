@@ -50,7 +50,7 @@ void gm_reports_on_hint(struct gm_reports *reports)
 void gm_reports_on_new_sa(struct gm_reports *reports, uint8_t server_level)
 {
     const struct gm_env *env = reports->env;
-    reports->supported = server_level >= PEER_REPORTS;
+    reports->supported = server_level >= PEER_OLDEST;
     reports->awaited = reports->tries = reports->failed_rounds = 0;
     reports->due_ms = reports->supported ? env->now_ms + gm_env_random(env, GM_REPORT_SPREAD_MS) : TIME_NEVER;
     /* A data path blocks the Raft traffic of servers behind it until the first answer has listed them. */

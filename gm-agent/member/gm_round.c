@@ -175,10 +175,10 @@ static const char *why_outdated(const struct agent *agent, const struct group_po
         return "a later restore or recovery superseded its cluster";
     if (lineage_supersedes(&policy->lineage, &agent->succession.current))
         return NULL;
-    /* Only Quorate servers (server_checks_policy) continue their sequence numbers under a new KEK. The
+    /* Only Quorate servers continue their sequence numbers under a new KEK. The
      * preferred server may have a lower number: it has answered the report of a member that is ahead of it,
      * which only a primary does, for example after a restore. */
-    if (seq < agent->keys.seq && agent->keys.server_checks_policy && is_same_cluster(agent, policy) &&
+    if (seq < agent->keys.seq && agent->keys.server_is_quorate && is_same_cluster(agent, policy) &&
         (agent->servers.preferred >> agent->servers.current & 1) == 0)
         return "it lacks the latest rekey";
     return NULL;
@@ -213,7 +213,7 @@ static err_t install_offer(struct agent *agent, const struct group_policy *polic
      * omit TEKs that are in use, and number their rekeys in their own way. */
     if (lineage_supersedes(&policy->lineage, &agent->succession.current))
         tek_table_reset_seqs(&keys->teks, 0);
-    else if (!same_cluster || agent->ike.server_level < PEER_ENTRIES)
+    else if (!same_cluster || agent->ike.server_level < PEER_OLDEST)
         tek_table_reset_seqs(&keys->teks, TEK_SEQ_UNKNOWN);
     gm_keys_install_registration(keys, policy, seq, agent->ike.server_level);
     gm_succession_on_registered(&agent->succession, policy);
@@ -258,7 +258,7 @@ static struct gm_outcome refusal(err_t err, enum agent_stuck stuck, const char *
 static bool can_keep_handover(const struct agent *agent, const struct group_policy *offer)
 {
     return agent->keys.handover != GM_HANDOVER_NONE && tek_table_out(&agent->keys.teks) != NULL &&
-           agent->keys.server_checks_policy && offer->sid_count == 0 && !agent->config->gikev2;
+           agent->keys.server_is_quorate && offer->sid_count == 0 && !agent->config->gikev2;
 }
 
 /* Completes the registration, or returns a failure. */

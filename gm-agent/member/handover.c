@@ -64,12 +64,13 @@ static void read_address(struct reader *r, struct addr *out)
     reader_require(r, address.len == 0 || addr_from_bytes(out, address) == E_OK);
 }
 
+constexpr uint16_t SERVER_IS_QUORATE = 0x0101;
+
 static void write_registration(struct writer *w, const struct gm_keys *keys)
 {
     write_counted(w, addr_bytes(&keys->registered_with.addr));
     write_u16(w, keys->registered_with.port);
-    write_u8(w, keys->server_checks_policy);
-    write_u8(w, keys->server_lists_teks);
+    write_u16(w, keys->server_is_quorate ? SERVER_IS_QUORATE : 0);
     write_u32(w, keys->seq);
     write_u8(w, (uint8_t)keys->sid_bits);
     write_u8(w, (uint8_t)keys->sid_count);
@@ -81,8 +82,7 @@ static void read_registration(struct reader *r, struct gm_keys *out)
 {
     read_address(r, &out->registered_with.addr);
     out->registered_with.port = read_u16(r);
-    out->server_checks_policy = read_u8(r) != 0;
-    out->server_lists_teks = read_u8(r) != 0;
+    out->server_is_quorate = read_u16(r) == SERVER_IS_QUORATE;
     out->seq = read_u32(r);
     out->sid_bits = read_at_most(r, 8 * sizeof(out->sids[0]));
     out->sid_count = read_at_most(r, POLICY_SID_MAX);

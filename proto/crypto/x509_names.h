@@ -10,7 +10,7 @@ enum { X509_NAMES_LEN_MAX = 1024 };
 
 /* The subject, the host name in it if x509_path.host_in_subject is set, and the addresses, DNS names and e-mail
  * addresses of subjectAltName. Names are in lower case. A zeroed struct means that they are unknown, as for a
- * member that registered below CERT_BINDING_LEVEL. */
+ * member that registered with a release before 0.4.0. */
 struct x509_names {
     bool overflow; /* Some names did not fit. Never stored, because key servers reject such a member. */
     uint16_t len;

@@ -19,7 +19,7 @@ struct bytes rekey_liveness_hint(void)
     return BYTES_OF(hint);
 }
 
-/* An empty GROUPKEY-PUSH. Agents up to version 0.4.0 see a rekey under an unknown KEK, and report too. */
+/* An empty GROUPKEY-PUSH. */
 struct bytes rekey_report_hint(void)
 {
     static const uint8_t hint[] = {1, [8] = 1, [16] = 18, 0x10, 33, 1, [27] = HEADER_LEN};

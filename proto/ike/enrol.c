@@ -7,12 +7,11 @@
 #include "proto/crypto/cipher.h"
 #include "proto/crypto/prf.h"
 
-enum { KIND_REQUEST = 1, KIND_ANSWER = 2, KIND_REFUSAL = 3, KIND_ANSWER_ENDPOINTS = 4, HEAD_LEN = 4 + 2 + 1 };
+enum { KIND_REQUEST = 1, KIND_REFUSAL = 3, KIND_ANSWER = 4, HEAD_LEN = 4 + 2 + 1 };
 
 static const uint8_t magic[4] = {'Q', 'R', 'T', 'E'};
-static const uint8_t endpoints_marker[8] = {'Q', 'R', 'T', 'E', 'h', 'o', 's', 't'};
-static const uint8_t acl_marker[4] = {'+', 'a', 'c', 'l'};
-enum { RANDOM_LEN = ENROL_NONCE_LEN - sizeof(acl_marker) - sizeof(endpoints_marker) };
+static const uint8_t nonce_marker[12] = {'Q', 'R', 'T', 'E', 'h', 'o', 's', 't', '+', 'a', 'c', 'l'};
+enum { RANDOM_LEN = ENROL_NONCE_LEN - sizeof(nonce_marker) };
 static const char token_prefix[] = "qe1.";
 enum { PREFIX_LEN = sizeof(token_prefix) - 1, SECRET_TEXT_LEN = 2 * ENROL_SECRET_LEN };
 
@@ -175,8 +174,7 @@ err_t enrol_request_make(const struct enrol_token *token, const struct rng *rng,
     struct writer w = writer_over(out, ENROL_REQUEST_MAX);
     write_head(&w, KIND_REQUEST);
     write_bytes(&w, BYTES_OF(id));
-    write_bytes(&w, BYTES_OF(endpoints_marker));
-    write_bytes(&w, BYTES_OF(acl_marker));
+    write_bytes(&w, BYTES_OF(nonce_marker));
     write_bytes(&w, BYTES_OF(nonce));
     write_block(&w, addr_bytes(&token->member));
     write_bytes(&w, (struct bytes){public_value.data, ENROL_PUBLIC_LEN});
@@ -200,15 +198,15 @@ err_t enrol_request_decode(struct enrol_request *out, struct bytes encoded)
     struct reader r = reader_over(encoded);
     reader_require(&r, read_head(&r) == KIND_REQUEST);
     read_into(&r, out->token_id, ENROL_ID_LEN);
-    out->wants_endpoints = bytes_equal(read_bytes(&r, sizeof(endpoints_marker)), BYTES_OF(endpoints_marker));
-    out->wants_acl = bytes_equal(read_bytes(&r, sizeof(acl_marker)), BYTES_OF(acl_marker));
+    const bool has_marker = bytes_equal(read_bytes(&r, sizeof(nonce_marker)), BYTES_OF(nonce_marker));
     read_skip(&r, RANDOM_LEN);
     read_addr(&r, &out->member);
     out->public_value = read_bytes(&r, ENROL_PUBLIC_LEN);
     if (r.err == E_OK)
         out->signed_part = (struct bytes){encoded.data, (size_t)(r.pos - encoded.data)};
     read_into(&r, out->mac, ENROL_MAC_LEN);
-    return reader_end(&r);
+    const err_t err = reader_end(&r);
+    return err == E_OK && !has_marker ? E_OLD_BUILD : err;
 }
 
 err_t enrol_request_check(const struct enrol_request *request, const struct secret *key)
@@ -225,7 +223,7 @@ void enrol_grant_close(struct enrol_grant *grant)
     secret_close(&grant->psk);
 }
 
-static err_t encode_grant(struct writer *w, const struct enrol_grant *grant, const struct enrol_request *request)
+static err_t encode_grant(struct writer *w, const struct enrol_grant *grant)
 {
     if (grant->server_count == 0 || grant->server_count > ENROL_SERVER_MAX)
         return E_LIMIT;
@@ -236,11 +234,9 @@ static err_t encode_grant(struct writer *w, const struct enrol_grant *grant, con
     write_u8(w, (uint8_t)grant->server_count);
     for (size_t i = 0; i < grant->server_count; i++) {
         write_block(w, addr_bytes(&grant->servers[i]));
-        if (request->wants_endpoints)
-            write_endpoint(w, &grant->endpoints[i]);
+        write_endpoint(w, &grant->endpoints[i]);
     }
-    if (request->wants_acl)
-        write_bytes(w, (struct bytes){grant->acl, grant->acl_len});
+    write_bytes(w, (struct bytes){grant->acl, grant->acl_len});
     return writer_end(w) == E_OK ? E_OK : E_LIMIT;
 }
 
@@ -255,7 +251,7 @@ static bool name_is_sane(struct bytes name)
     return name.len != 0 && name.len < ENROL_NAME_MAX;
 }
 
-static err_t decode_grant(struct enrol_grant *out, struct bytes plain, bool with_endpoints)
+static err_t decode_grant(struct enrol_grant *out, struct bytes plain)
 {
     struct reader r = reader_over(plain);
     struct bytes psk = read_block(&r), name = read_block(&r);
@@ -270,8 +266,7 @@ static err_t decode_grant(struct enrol_grant *out, struct bytes plain, bool with
     reader_require(&r, count != 0 && count <= ENROL_SERVER_MAX);
     for (; out->server_count < count && r.err == E_OK; out->server_count++) {
         read_addr(&r, &out->servers[out->server_count]);
-        if (with_endpoints)
-            read_endpoint(&r, &out->endpoints[out->server_count]);
+        read_endpoint(&r, &out->endpoints[out->server_count]);
     }
     out->acl_len = reader_left(&r) <= ENROL_ACL_MAX ? reader_left(&r) : 0;
     read_into(&r, out->acl, out->acl_len);
@@ -287,13 +282,13 @@ err_t enrol_answer_make(const struct enrol_request *request, const struct secret
     struct secret seal = {0};
     uint8_t plain[ENROL_ANSWER_MAX - HEAD_LEN - ENROL_PUBLIC_LEN - AEAD_TAG_LEN];
     struct writer body = writer_over(plain, sizeof(plain)), w = writer_over(out, ENROL_ANSWER_MAX);
-    err_t err = encode_grant(&body, grant, request);
+    err_t err = encode_grant(&body, grant);
     if (err == E_OK)
         err = dh_generate(IKE_GROUP_ECP256, &dh, &public_value);
     if (err == E_OK)
         err = answer_key(key, dh, request->public_value, request->mac, &seal);
     if (err == E_OK) {
-        write_head(&w, request->wants_endpoints ? KIND_ANSWER_ENDPOINTS : KIND_ANSWER);
+        write_head(&w, KIND_ANSWER);
         write_bytes(&w, (struct bytes){public_value.data, ENROL_PUBLIC_LEN});
         err = aead_seal(secret_view(&seal), nonce, writer_bytes(&w), writer_bytes(&body), out + w.len);
         *out_len = w.len + body.len + AEAD_TAG_LEN;
@@ -329,7 +324,7 @@ static err_t read_refusal(struct reader *r, err_t *reason)
 }
 
 static err_t open_sealed(struct enrol_grant *out, const struct secret *seal, struct bytes head,
-                         struct bytes sealed, bool with_endpoints)
+                         struct bytes sealed)
 {
     static const uint8_t nonce[AEAD_NONCE_LEN] = {0};
     uint8_t plain[ENROL_ANSWER_MAX];
@@ -337,7 +332,7 @@ static err_t open_sealed(struct enrol_grant *out, const struct secret *seal, str
         return E_TRUNCATED;
     err_t err = aead_open(secret_view(seal), nonce, head, sealed, plain);
     if (err == E_OK)
-        err = decode_grant(out, (struct bytes){plain, sealed.len - AEAD_TAG_LEN}, with_endpoints);
+        err = decode_grant(out, (struct bytes){plain, sealed.len - AEAD_TAG_LEN});
     else if (err == E_CORRUPT)
         err = E_AUTH;
     secret_wipe(plain, sizeof(plain));
@@ -356,7 +351,7 @@ err_t enrol_answer_open(struct enrol_grant *out, const struct enrol_token *token
     uint8_t kind = read_head(&r);
     if (r.err == E_OK && kind == KIND_REFUSAL)
         return read_refusal(&r, reason);
-    reader_require(&r, kind == KIND_ANSWER || kind == KIND_ANSWER_ENDPOINTS);
+    reader_require(&r, kind == KIND_ANSWER);
     struct bytes public_value = read_bytes(&r, ENROL_PUBLIC_LEN);
     struct bytes head = bytes_slice(answer, 0, HEAD_LEN + ENROL_PUBLIC_LEN), sealed = read_rest(&r);
     err_t err = reader_end(&r);
@@ -367,7 +362,7 @@ err_t enrol_answer_open(struct enrol_grant *out, const struct enrol_token *token
     if (err == E_OK)
         err = answer_key(&key, dh, public_value, asked.mac, &seal);
     if (err == E_OK)
-        err = open_sealed(out, &seal, head, sealed, kind == KIND_ANSWER_ENDPOINTS);
+        err = open_sealed(out, &seal, head, sealed);
     if (err != E_OK)
         enrol_grant_close(out);
     secret_close(&key);

@@ -13,16 +13,13 @@
  * cluster/services/enrol_server.c.
  *
  *   request:  "QRTE" | version u16 | 1 | token id 16 | nonce 16 | address u8-len | DH value 64 | HMAC 32
- *   answer:   "QRTE" | version u16 | 2 | DH value 64 | sealed: PSK u8-len | group's name u8-len |
- *             identity type u8, u8-len | servers u8 | (address u8-len, [endpoint u8-len]) ..
+ *   answer:   "QRTE" | version u16 | 4 | DH value 64 | sealed: PSK u8-len | group's name u8-len |
+ *             identity type u8, u8-len | servers u8 | (address u8-len, endpoint u8-len) .. | ACL
  *   refusal:  "QRTE" | version u16 | 3 | reason u8
  *
- * An endpoint is the text "host:port", or empty for the address on the standard port. A member asks for endpoints
- * by starting its nonce with "QRTEhost", and receives them in an answer of kind 4 instead of 2. Older servers
- * see an ordinary nonce, so no negotiation is needed, and the HMAC protects the choice.
- *
- * If the nonce continues with "+acl", the sealed part ends with the group's ACL (selector_list_write). Servers
- * up to 0.4.0 omit it. The DH value keeps each request unique. */
+ * An endpoint is the text "host:port", or empty for the address on the standard port. The ACL is as
+ * selector_list_write encodes it. The nonce starts with "QRTEhost+acl", which tells this form from that of agents
+ * before 0.5.0; enrol_request_decode returns E_OLD_BUILD for those. The DH value keeps each request unique. */
 #ifndef PROTO_IKE_ENROL_H
 #define PROTO_IKE_ENROL_H
 
@@ -43,7 +40,7 @@ enum {
     ENROL_PUBLIC_LEN = 64,      /* of ECP 19 */
     ENROL_TOKEN_TEXT_MAX = 128, /* bytes with NUL: "qe1.SECRET.ADDRESS" */
     ENROL_REQUEST_MAX = 160,    /* octets */
-    ENROL_ANSWER_MAX = 16384, /* At most 5120 without the ACL, and less than 1024 without endpoints. */
+    ENROL_ANSWER_MAX = 16384, /* At most 5120 without the ACL. */
     ENROL_ACL_MAX = 11264,    /* Bytes. 256 IPv6 entries need 10754. */
     ENROL_NAME_MAX = 64, /* bytes with NUL of a group's name */
     ENROL_SERVER_MAX = 16,
@@ -72,7 +69,6 @@ bool enrol_is_request(struct bytes encoded);
 struct enrol_request {
     uint8_t token_id[ENROL_ID_LEN];
     struct addr member;
-    bool wants_endpoints, wants_acl;
     struct bytes public_value;
     struct bytes signed_part;
     uint8_t mac[ENROL_MAC_LEN];

@@ -28,7 +28,8 @@ enum peer_level : uint8_t {
     PEER_KEEPS_SIDS =
         6, /* keeps its sender IDs if a G-IKEv2 registration brings none for the TEKs that it has */
     PEER_TEK_REPLAY = 7, /* follows the anti-replay terms of each TEK, in any format (group/tek_replay.h) */
-    PEER_LEVEL = PEER_TEK_REPLAY, /* ours */
+    PEER_OLDEST = PEER_TEK_REPLAY, /* A server refuses older agents; an agent treats older servers as foreign. */
+    PEER_LEVEL = PEER_TEK_REPLAY,  /* ours */
 };
 
 /* True for an agent that can carry a packet's time only in the IV. */

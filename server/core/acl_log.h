@@ -1,5 +1,5 @@
 /* acl_log.h - logs what an operator should know about a valid ACL: entries that are redundant, a length that
- * older members cannot accept, and deny entries that members ignore if they support only RFC 6407. */
+ * third-party routers may not accept, and deny entries that members ignore if they support only RFC 6407. */
 #ifndef SERVER_CORE_ACL_LOG_H
 #define SERVER_CORE_ACL_LOG_H
 

@@ -64,8 +64,6 @@ struct core_ports {
     /* Persist which requirements this server's certificates have met (certificate_check.h). Optional. */
     uint8_t (*certificate_met_read)(void *context);
     void (*certificate_met_write)(void *context, uint8_t met);
-    /* Adds a change that no API request made to the audit log; lines is an array of strings. Optional. */
-    void (*audit)(void *context, const char *who, const char *what, const json_t *lines);
 };
 
 struct core {

@@ -188,7 +188,6 @@ err_t server_core_open(struct server *server)
                                              .store = port_store,
                                              .certificate_met_read = port_certificate_met_read,
                                              .certificate_met_write = port_certificate_met_write,
-                                             .audit = server_audit_change,
                                              .refused_read = port_refused_read,
                                              .refused_write = port_refused_write}};
     return core_open(&server->core, &options);

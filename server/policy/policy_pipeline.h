@@ -20,7 +20,7 @@
  *
  *   documents   policy_load: from a configuration or the history; policy_patch, policy_body: from a request
  *   pipeline    policy_draft, policy_report, policy_pipeline
- *   ksd.conf    file_cache, file_policy; server/compat loads the file at cluster level 1
+ *   ksd.conf    file_cache, file_policy
  *   CRL files   crl_scan, crl_update: a further source of drafts, which change only CRLs
  *   API         policy_reversal, policy_reply, policy_request: changes; policy_query: reading */
 #ifndef SERVER_POLICY_POLICY_PIPELINE_H

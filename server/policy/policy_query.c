@@ -36,7 +36,7 @@ static void reply_with_policy(struct reply *reply, const struct policy_input *in
         }
         policy = (struct policy){.has_groups = true, .groups = group, .group_count = 1};
     }
-    /* Cluster level 1 has no revisions. */
+    /* Data that is not converted yet may have no revision. */
     json_t *document = revision != 0 ? json_pack("{s:I}", "revision", (json_int_t)revision) : json_object();
     if (json_object_update_new(document, view_doc(&policy)) != 0) {
         json_decref(document);

@@ -23,7 +23,7 @@ void policy_reply_unknown(struct reply *reply, json_t *coverage);
 /* The problem suggests the other key servers. */
 void policy_reply_no_quorum(struct reply *reply, const struct core *core);
 
-/* Replies to queries use these too. Revision 0, as at cluster level 1, has no ETag. */
+/* Replies to queries use these too. Revision 0, as in data that is not converted yet, has no ETag. */
 void policy_reply_set_etag(struct reply *reply, uint64_t revision);
 json_t *policy_reply_eviction_counts(const struct eviction_counts *evictions);
 

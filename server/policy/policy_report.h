@@ -7,8 +7,7 @@
  * change that no request made, once the cluster has groups.
  *
  * A change can commit although this server lost quorum before it heard the result. Its loss of protection is
- * logged if the revision appears. Below REVISION_AUDIT_LEVEL, it is also audited at once, as an unknown
- * outcome, and again with the revision. */
+ * logged if the revision appears. */
 #ifndef SERVER_POLICY_POLICY_REPORT_H
 #define SERVER_POLICY_POLICY_REPORT_H
 

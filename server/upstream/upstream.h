@@ -29,7 +29,7 @@ err_t core_probe(struct core *core, const struct probe_request *request, core_pr
 const struct probe_result *core_probe_result(const struct core *core);
 
 /* Switch a group's key source to the configured upstream servers, after probing them, or back to this
- * cluster. E_NO_QUORUM, E_UNKNOWN_GROUP, E_UNSUPPORTED (level 1), E_MISSING (no upstream configured). */
+ * cluster. E_NO_QUORUM, E_UNKNOWN_GROUP, E_MISSING (no upstream configured). */
 typedef void (*core_upstream_fn)(void *context, err_t err, const char *why);
 err_t core_follow(struct core *core, const char *group, core_upstream_fn done, void *context);
 err_t core_lead(struct core *core, const char *group, core_upstream_fn done, void *context);

@@ -52,7 +52,6 @@ OWNERS = {
     "handover": "leadership pending",
     "step_down": "leadership pending",
     "removal_request": "removal_request pending",
-    "removal_request.forwarded next_ask_ms term": "removal_request older_leader",
     "pending.maintenance": "maintenance pending",
     # The state of the later modules.
     "replication.meta": "term_gate history",

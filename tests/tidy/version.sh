@@ -12,7 +12,7 @@ expect() { # FILE SED_PATTERN, whose group is the version
 expect base/version.h '^#define QUORATE_VERSION_OCTETS (.*)'
 expect deploy/debian/changelog '^quorate \((.*)\) .*'
 expect deploy/helm/quorate/Chart.yaml '^version: (.*)'
-expect docs/maintain/upgrade.md '^To upgrade to ([^ ]*), .*'
+expect CHANGELOG.md '^## ([0-9][0-9.]*)$'
 
 # The manual's commands name the image and the package files by version.
 if grep -rnoP '(quorate[-/]ksd[_:]|quorate-gm-agent_|Quorate |ksd )\K\d+\.\d+\.\d+' README.md docs --include='*.md' | grep -v ":$version\$"; then

@@ -35,7 +35,6 @@ static void print_peers(FILE *out, const json_t *peers)
     }
 }
 
-/* An older server reports neither known nor replaces_keys, and replaces the keys for every new bar. */
 static void render_removal(FILE *out, const json_t *answer)
 {
     const char *member = text_at(answer, "removed"), *group = text_at(answer, "group");

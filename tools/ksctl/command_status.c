@@ -6,7 +6,6 @@
 
 enum { GROUPS_SHOWN = 4, LINES_SHOWN = 11, LINES_IN_TECH = 1000 };
 
-/* An older server sends no names. */
 static const char *subject_of(const json_t *example)
 {
     if (is_there(example, "server"))
@@ -82,7 +81,6 @@ static void render_branch_summary(FILE *out, const json_t *counts)
     render_branch_counts(out, counts);
 }
 
-/* An older server sends no counts. */
 static void render_verified_sites(FILE *out, const json_t *paths)
 {
     const long long sites = (long long)number_at(paths, "sites");

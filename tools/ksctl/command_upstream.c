@@ -111,7 +111,6 @@ static bool is_refused_by_members(const json_t *result)
     return false;
 }
 
-/* A server of an earlier release returns only the policy. */
 static void render_result(FILE *out, const json_t *result)
 {
     if (has_policy(result))

@@ -4,8 +4,8 @@
 
 #include "tools/ksctl/command.h"
 
-/* Replaces a name that the server cannot resolve: that of a key server, or that of a router if the server is
- * of release 0.5.0. The caller releases k->named after the command. Prints its errors. */
+/* Replaces a name that the server cannot resolve: that of a key server, or that of a router where a command
+ * needs its address. The caller releases k->named after the command. Prints its errors. */
 enum exit_code names_resolve(struct ksctl *k);
 
 #endif

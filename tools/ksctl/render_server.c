@@ -21,7 +21,7 @@ const json_t *node_self(const json_t *cluster)
     return NULL;
 }
 
-/* An older server sends no names. */
+/* A key server's name is unknown until it has reported. */
 const char *node_name(const json_t *node)
 {
     return text_at(node, text_at(node, "name")[0] != '\0' ? "name" : "address");

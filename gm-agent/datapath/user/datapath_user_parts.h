@@ -121,7 +121,7 @@ err_t user_open_raw(struct user_datapath *dp); /* wan_in, wan_out and backlog, o
 err_t user_esp_socket(int family, int *out);
 /* Restores the settings of both TUN devices. E_NOT_FOUND: one was deleted or renamed. */
 err_t user_devices_sync(const struct user_datapath *dp);
-/* Deletes the nftables table of the xfrm back end or of an earlier release. nft may be NULL. */
+/* Deletes the nftables table of the xfrm back end. nft may be NULL. */
 err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath_config *config);
 void user_fds_none(struct user_datapath *dp);
 void user_fds_close(struct user_datapath *dp);

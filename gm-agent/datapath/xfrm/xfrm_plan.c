@@ -41,8 +41,7 @@ uint32_t xfrm_plan_reqid_out(const struct xfrm_site *site)
     return reqid_of(site->instance) | 1u;
 }
 
-/* Zero for the default instance, whose SAs from release c34edbad therefore stay in place during
- * an upgrade. */
+/* Zero for the default instance. An upgrade takes over the kernel's SAs by this value, so it must not change. */
 uint32_t xfrm_plan_owner(const struct xfrm_site *site)
 {
     return reqid_of(site->instance) ^ reqid_of(default_instance);

@@ -137,7 +137,7 @@ err_t xfrm_routes_apply(struct xfrm_routes *routes, struct xfrm_route_options op
         err = add_uplink(routes, &host->site.own, METRIC_DUMMY);
     if (err != E_OK)
         return err;
-    /* The previous agent may have left routes with this metric, which older releases gave to the dummy. */
+    /* The previous agent may have left routes through an unlisted uplink. */
     const bool may_inherit = !routes->applied && unlisted->index == 0;
     if (may_inherit || (routes->unlisted_index != 0 && routes->unlisted_index != unlisted->index))
         remove_uplink(host, routes->unlisted_index, METRIC_UNLISTED);

@@ -135,8 +135,11 @@ static uint64_t layout_of(const struct xfrm_batch *batch)
     for (const struct nlmsghdr *message; (message = netlink_reply_next(&left)) != NULL;) {
         const unsigned type = NFNL_MSG_TYPE(message->nlmsg_type);
         in_rules = type == NFT_MSG_NEWRULE || (in_rules && type != NFT_MSG_NEWTABLE);
-        if (!in_rules && type != NFT_MSG_NEWSETELEM &&
-            (type != NFT_MSG_NEWCHAIN || nft_attribute(message, NFTA_CHAIN_HOOK) != NULL))
+        if (type ==
+            NFT_MSG_DELTABLE) /* The batch starts by deleting tables, which is no part of the layout. */
+            digest = DIGEST_START;
+        else if (!in_rules && type != NFT_MSG_NEWSETELEM &&
+                 (type != NFT_MSG_NEWCHAIN || nft_attribute(message, NFTA_CHAIN_HOOK) != NULL))
             digest = digest_add(digest, message + 1, message->nlmsg_len - sizeof(*message));
     }
     return digest;
@@ -209,7 +212,7 @@ err_t xfrm_rules_remove(const struct xfrm_host *host)
 /* ---- The file ---- */
 
 /* The two batches follow, and then the table's digest. With it, the next agent need not recreate an intact
- * table, which can lose a packet. Earlier releases wrote no digest. */
+ * table, which can lose a packet. */
 struct file_header {
     uint32_t update_len, update_seq, recreate_len, recreate_seq;
 };

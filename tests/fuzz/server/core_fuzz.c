@@ -129,7 +129,7 @@ static void operate(struct fuzz *f, uint8_t operation, struct bytes body)
         send_ack(f, body);
         break;
     case 7:
-        if (core_rekey(f->rig->core, "G1", NULL, NULL) != E_OK)
+        if (rig_rekey(f->rig) != E_OK)
             break;
         break;
     }

@@ -130,17 +130,10 @@ static void a_rolling_upgrade_never_looks_failed(void **state)
 {
     (void)state;
     struct cluster_peer_status *ks2 = &cluster.nodes[1];
-    ks2->verdict_source = VERDICT_UNSUPPORTED;
-    expect("healthy", "", "");
-    const json_t *listed = json_array_get(json_object_get(json_object_get(report, "servers"), "list"), 1);
-    assert_string_equal(text_of(listed, "state"), "unknown");
-    ks2->heard_ms = VERDICT_FRESH_MS;
-    expect("unknown", health_cause_name(CAUSE_SERVER_SILENT), "ks2");
     ks2->connected = false;
     assert_non_null(
         strstr(text_of(expect("degraded", "server-unreachable", "ks2"), "detail"), "127.0.0.1:8483"));
     ks2->connected = true;
-    ks2->verdict_source = VERDICT_RECEIVED;
     ks2->verdict.has_quorum = false;
     give_conditions(&ks2->verdict, CONDITION_BIT(STARTING) | CONDITION_BIT(NO_QUORUM));
     expect("degraded", "catching-up", "ks2");

@@ -40,7 +40,6 @@ static void a_hash_that_was_not_taken_yet_is_not_shown(void **state)
     run_close(&run);
 }
 
-/* The golden files of ksctl_test.c have the estimate for an older cluster. */
 static void retries_are_the_count_of_the_server(void **state)
 {
     struct run run = ksctl(*state, "show crypto gdoi ks members 10.1.14.2");

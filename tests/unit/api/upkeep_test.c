@@ -5,12 +5,10 @@
 
 #define DAY_MS INT64_C(86400000)
 
-static uint32_t level;
-
 static void read_peers(void *context, struct api_cluster *out)
 {
     (void)context;
-    *out = (struct api_cluster){.status.level = level};
+    *out = (struct api_cluster){.status.level = CLUSTER_LEVEL};
 }
 
 static int setup(void **state)
@@ -19,7 +17,6 @@ static int setup(void **state)
     fixture_open(f);
     f->health.has_quorum = true;
     f->options.peers = read_peers;
-    level = 6;
     fixture_serve(f);
     return 0;
 }
@@ -63,9 +60,6 @@ static void put_audit(struct fixture *f, uint64_t number, int age_days, enum aud
 static void only_a_recent_successful_backup_ends_the_note(void **state)
 {
     expect(*state, "no-backup", 1, "ksctl cluster backup");
-    level = 1; /* Without an audit log, the cluster cannot know. */
-    expect(*state, "no-backup", 0, "");
-    level = 6;
     put_audit(*state, 1, 36, AUDIT_DONE, "POST /v1/cluster/backup");
     put_audit(*state, 3, 2, AUDIT_FAILED, "POST /v1/cluster/backup");
     put_audit(*state, 4, 1, AUDIT_REFUSED, "POST /v1/cluster/backup");

@@ -291,7 +291,7 @@ static void the_newer_address_of_an_identity_wins_and_it_is_said(void **state)
     assert_ok(member_pull(rig, &b, 3333));
     assert_int_equal(events_since(KS_GM_MOVED), 1);
     assert_int_equal(rig_g1(rig)->members.count, 1);
-    assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(rig));
     rig_settle(rig);
     assert_int_equal(rig_waiting(rig, &a.at), 0);
     assert_int_equal(rig_waiting(rig, &b.at), 1);
@@ -434,11 +434,11 @@ static void every_allocation_failure_is_survived(void **state)
             }
         }
         member_take_keys(&m);
-        err_t err = core_rekey(rig->core, "G1", NULL, NULL);
+        err_t err = rig_rekey(rig);
         assert_true(err == E_OK);
         rig_pass(rig, 3000);
         if (!rig_g1(rig)->pushing && rig_g1(rig)->record.seq == 0)
-            assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+            assert_ok(rig_rekey(rig));
         rig_pass(rig, 3000);
         assert_true(member_take_pushes(rig, &m, true) >= 1);
         hit = rig->fault_hit;

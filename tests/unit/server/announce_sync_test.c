@@ -211,22 +211,6 @@ static void a_removed_branch_is_barred_on_the_peer_until_it_is_admitted(void **s
     pair_close(p);
 }
 
-static void a_level_2_peer_shares_only_live_keys(void **state)
-{
-    (void)state;
-    life_s = LIFE_S;
-    struct pair *p = pair_open();
-    rig_free(p->here);
-    setenv("QUORATE_TEST_LEVEL", "2", 1);
-    p->here = open_at(HERE, 99, &p->coop_here);
-    unsetenv("QUORATE_TEST_LEVEL");
-    pass(p, 40000);
-    assert_connected(p, 120000);
-    assert_false(announce_shares_bars(p->there->core, rig_g1(p->there), 0));
-    assert_int_equal(rig_g1(p->here)->record.runway_count, 0);
-    pair_close(p);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -239,7 +223,6 @@ int main(void)
         cmocka_unit_test(a_secondary_forwards_exposed_keys_but_not_bars),
         cmocka_unit_test(a_full_list_arrives),
         cmocka_unit_test(a_removed_branch_is_barred_on_the_peer_until_it_is_admitted),
-        cmocka_unit_test(a_level_2_peer_shares_only_live_keys),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

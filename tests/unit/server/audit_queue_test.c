@@ -27,7 +27,7 @@ static void a_change_survives_a_flood_of_denials_and_a_restart(void **state)
     assert_ok(audit_queue_load(queue, dir));
     assert_true(audit_queue_pop(queue, &record));
     assert_true(record.is_change);
-    assert_false(record.sealed); /* level 2 servers could not decode it */
+    assert_false(record.sealed);
     assert_int_equal(record.time_ms, 7);
     for (unsigned i = 0; i < AUDIT_QUEUE_MAX; i++)
         assert_true(audit_queue_pop(queue, &record));

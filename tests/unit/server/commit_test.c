@@ -110,7 +110,7 @@ static void a_refused_commit_asks_the_member_to_pull_again(void **state)
     member_pull_start(rig, &m, 3333);
     assert_true(member_get(rig, &m)); /* message 2: keys of now */
     /* A whole rekey runs, and is over. */
-    assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(rig));
     rig_settle(rig);
     assert_false(rig_g1(rig)->pushing);
     assert_int_equal(rig_g1(rig)->record.seq, 1);

@@ -122,8 +122,9 @@ static long committed_number(const char *issuer)
     return number;
 }
 
-static int setup_at(uint32_t level)
+static int setup(void **state)
 {
+    (void)state;
     snprintf(dir, sizeof(dir), "/tmp/ksd-crl-XXXXXX");
     assert_non_null(mkdtemp(dir));
     assert_int_equal(chdir(dir), 0);
@@ -143,17 +144,11 @@ static int setup_at(uint32_t level)
     save("partner.der", pki_der(&partner));
     publish(&root, (struct pki_crl_plan){.number = 1});
     publish(&issuing, (struct pki_crl_plan){.number = 1});
-    rig = rig_ready_at(level);
+    rig = rig_ready();
     rig->config.own = pki_own(&server_cert, NULL);
     assert_ok(load(COMPANY("")));
     assert_true(branch_registers());
     return 0;
-}
-
-static int setup(void **state)
-{
-    (void)state;
-    return setup_at(CLUSTER_LEVEL);
 }
 
 static int teardown(void **state)
@@ -207,17 +202,26 @@ static const struct anchor_facts *company_facts(void)
     return &ks_anchor_find(&rig->state, "company")->facts;
 }
 
+/* Releases before 0.4.0 stored an anchor without its facts. */
+static void convert_without_facts(void)
+{
+    struct anchor_record *anchor = &rig->state.anchors[0]->record;
+    ks_state_set_level(&rig->state, CERT_BINDING_LEVEL - 1);
+    anchor->facts = (struct anchor_facts){};
+    anchor->relations = (struct anchor_relations){};
+    rig_upgrade(rig, CLUSTER_LEVEL);
+}
+
 static void the_upgrade_describes_anchors_without_a_policy_change(void **state)
 {
     static const char *const anchors[] = {COMPANY(""), COMPANY("crl_file = \"root.crl\";"),
                                           COMPANY(BOTH_CRLS)};
     for (size_t i = 0; i < ARRAY_LEN(anchors); i++) {
-        setup_at(CERT_BINDING_LEVEL - 1);
+        setup(state);
         publish(&root, (struct pki_crl_plan){.number = 2, .others = 3});
         assert_ok(load(anchors[i]));
-        assert_int_equal(company_facts()->ca_id, 0);
         uint64_t revision = rig->state.policy.last;
-        rig_upgrade(rig, CERT_BINDING_LEVEL);
+        convert_without_facts();
         assert_ok(load(anchors[i]));
         assert_int_equal(rig->state.policy.last, revision);
         assert_int_equal(company_facts()->ca_id, x509_ca_id_of(pki_der(&root)));
@@ -231,12 +235,12 @@ static void the_upgrade_describes_anchors_without_a_policy_change(void **state)
 
 static void a_certificate_that_was_revoked_before_the_upgrade_stays_revoked(void **state)
 {
-    setup_at(CERT_BINDING_LEVEL - 1);
+    setup(state);
     publish(&issuing, (struct pki_crl_plan){.number = 2, .revoked = &branch});
     assert_ok(load(COMPANY(BOTH_CRLS)));
     assert_evicted();
     rig->config.anchor_count = 0; /* The primary's own file does not identify the issuer. */
-    rig_upgrade(rig, CERT_BINDING_LEVEL);
+    convert_without_facts();
     rig_pass(rig, 2000);
     assert_int_not_equal(company_facts()->ca_id, 0);
     assert_int_equal(company_facts()->crl_issuers[1], 0);
@@ -247,12 +251,21 @@ static void a_certificate_that_was_revoked_before_the_upgrade_stays_revoked(void
 /* The CRL is committed at the older level, which ends before the primary has evicted the member. */
 static void a_revocation_that_the_upgrade_interrupted_is_completed(void **state)
 {
-    setup_at(CERT_BINDING_LEVEL - 1);
+    setup(state);
     rig->primary = false;
     publish(&root, (struct pki_crl_plan){.number = 2, .revoked = &issuing});
-    assert_ok(load(COMPANY("crl_file = \"root.crl\";")));
-    rig_upgrade(rig, CERT_BINDING_LEVEL);
+    rig->propose_error = E_NO_QUORUM;
+    IGNORE(load(COMPANY("crl_file = \"root.crl\";"))); /* This only reads the file. */
+    struct anchor_record *anchor = &rig->config.anchors[0].record;
+    rig->config.has_anchors = false;
+    rig->config.anchor_count = 0;
+    anchor->facts = (struct anchor_facts){};
+    rig->state.policy.revision_count = 0;
+    rig_apply_at(
+        rig, CERT_BINDING_LEVEL - 1,
+        &(struct command){.type = CMD_ANCHOR_SET, .time_ms = rig_wall(rig), .u.anchor_set.anchor = *anchor});
     assert_int_equal(rig_g1(rig)->members.count, 1);
+    rig->propose_error = E_OK;
     rig->primary = true;
     rig_pass(rig, 2000);
     assert_evicted();
@@ -383,7 +396,7 @@ static void a_server_reports_that_its_own_certificate_is_revoked(void **state)
 static void a_bar_spares_the_same_serial_number_of_another_ca_with_that_name(void **state)
 {
     for (uint32_t level = CERT_BINDING_LEVEL - 1; level <= CERT_BINDING_LEVEL; level++) {
-        setup_at(level);
+        setup(state);
         struct addr elsewhere = addr_v4(10, 1, 99, 6), barred = addr_v4(10, 1, 99, 5);
         struct identity other = identity_from_addr(&elsewhere);
         struct command bar = {.type = CMD_MEMBER_BARRED,
@@ -392,9 +405,7 @@ static void a_bar_spares_the_same_serial_number_of_another_ca_with_that_name(voi
         struct x509_path path = {.until_s = PKI_NOW_S, .cas = {{.id = x509_ca_id_of(pki_der(&issuing))}}};
         struct ks_claim claim = {.identity = &other, .peer = &elsewhere, .proof = PROOF_CERT, .cert = &path};
         claim.mark = ks_group_member(rig_g1(rig), &bar.u.member_barred.identity)->record.proof_mark;
-        rig_apply(rig, &bar, NULL, NULL);
-        if (level < CERT_BINDING_LEVEL)
-            rig_upgrade(rig, CERT_BINDING_LEVEL);
+        rig_apply_at(rig, level, &bar);
         assert_true(bars_match(&rig->state, rig_g1(rig), &claim));
         path.cas[0].id = x509_ca_id_of(pki_der(&impostor));
         assert_int_equal(bars_match(&rig->state, rig_g1(rig), &claim), level < CERT_BINDING_LEVEL);
@@ -548,26 +559,6 @@ static void crl_replaces_permits_one_rollback(void **state)
     assert_int_equal(committed_number("issuing"), 2);
 }
 
-static void a_mixed_cluster_stores_only_the_released_formats(void **state)
-{
-    for (uint32_t level = 1; level < REVOCATION_LEVEL; level++) {
-        setup_at(level);
-        size_t at = 0;
-        const struct ks_member *member = map_next(&rig_g1(rig)->members, &at);
-        assert_int_equal(member->record.cert_until_s, 0);
-        assert_err(load(COMPANY(BOTH_CRLS)), level == 1 ? E_STALE : E_OK);
-        assert_int_equal(crl_update_rejection(rig->core) != NULL, level > 1);
-        assert_int_equal(committed_number("issuing"), 0);
-        publish(&root, (struct pki_crl_plan){.number = 2});
-        assert_ok(load(COMPANY("crl_file = \"root.crl\";")));
-        assert_int_equal(ks_anchor_find(&rig->state, "company")->crl.data[0], 0x30);
-        publish(&root, (struct pki_crl_plan){.number = 1});
-        assert_err(load(COMPANY("crl_file = \"root.crl\";")), level == 1 ? E_STALE : E_OK);
-        assert_int_equal(committed_number("root"), 2);
-        teardown(state);
-    }
-}
-
 static void assert_rejected(const char *reason)
 {
     assert_err(load(COMPANY(BOTH_CRLS)), E_CONFIG);
@@ -692,7 +683,6 @@ int main(void)
         TEST(a_crl_is_committed_although_the_rest_of_the_file_is_refused),
         TEST(a_crl_is_never_rolled_back),
         TEST(crl_replaces_permits_one_rollback),
-        cmocka_unit_test(a_mixed_cluster_stores_only_the_released_formats),
         TEST(an_unusable_crl_is_rejected_with_the_reason),
         TEST(a_server_starts_with_the_committed_crl_if_its_file_is_unusable),
         TEST(the_expiry_of_intermediate_cas_members_and_crls_is_reported),

@@ -247,11 +247,16 @@ static void a_signing_key_that_takes_long_is_not_missing(void **state)
     rig_free(rig);
 }
 
-static void asked_done(void *context, err_t err, uint32_t seq)
+static void asked_done(void *context, err_t err, const struct core_keys *keys)
 {
     uint32_t *out = context;
     assert_ok(err);
-    *out = seq;
+    *out = keys->seq;
+}
+
+static err_t ask_rekey(struct rig *rig, const char *group, uint32_t *seq)
+{
+    return core_ask_keys(rig->core, group, &(struct core_key_request){.what = REQUEST_REKEY}, asked_done, seq);
 }
 
 static void an_operator_hears_when_the_rekey_is_committed(void **state)
@@ -261,10 +266,10 @@ static void an_operator_hears_when_the_rekey_is_committed(void **state)
     uint32_t seq = 0;
     fleet_open(&f);
     f.rig->commit = RIG_HOLD;
-    assert_ok(core_rekey(f.rig->core, "G1", asked_done, &seq));
+    assert_ok(ask_rekey(f.rig, "G1", &seq));
     rig_settle(f.rig);
     assert_int_equal(seq, 0);
-    assert_err(core_rekey(f.rig->core, "G2", asked_done, &seq), E_NOT_FOUND);
+    assert_err(ask_rekey(f.rig, "G2", &seq), E_NOT_FOUND);
     f.rig->commit = RIG_COMMIT;
     rig_settle(f.rig);
     assert_int_equal(seq, 1);
@@ -279,7 +284,7 @@ static void requests_during_a_rekey_share_the_next_one(void **state)
     fleet_open_at(&f, CLUSTER_LEVEL);
     rekey_now(&f);
     for (size_t i = 0; i < ARRAY_LEN(seq); i++) {
-        assert_ok(core_rekey(f.rig->core, "G1", asked_done, &seq[i]));
+        assert_ok(ask_rekey(f.rig, "G1", &seq[i]));
         rig_settle(f.rig);
         assert_int_equal(seq[i], 2);
     }

@@ -5,7 +5,7 @@
 #include "tests/unit/server/member.h"
 
 enum { MEMBERS = 5 };
-#define TEK_LEAD_S ((rig_default_level() >= DELIVERY_LEVEL ? 720 : 90) + 2 * 10 + 5)
+#define TEK_LEAD_S (720 + 2 * 10 + 5)
 
 struct fleet {
     struct rig *rig;
@@ -23,7 +23,7 @@ static inline void fleet_open_at(struct fleet *f, uint32_t level)
 
 static inline void fleet_open(struct fleet *f)
 {
-    fleet_open_at(f, rig_default_level());
+    fleet_open_at(f, CLUSTER_LEVEL);
 }
 
 static inline void fleet_close(struct fleet *f)
@@ -35,7 +35,7 @@ static inline void fleet_close(struct fleet *f)
 
 static inline void rekey_now(struct fleet *f)
 {
-    assert_ok(core_rekey(f->rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(f->rig));
     rig_settle(f->rig);
 }
 

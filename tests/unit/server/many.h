@@ -81,7 +81,7 @@ static inline void many_open_to(struct many *m, size_t count, const struct endpo
     for (size_t i = 0; i < count; i++)
         register_one(m->rig, i, 0);
     m->rig->many_limit = 1; /* the core's own run gets nowhere: this test has one of its own */
-    assert_ok(core_rekey(m->rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(m->rig));
     rig_settle(m->rig);
     assert_true(rig_g1(m->rig)->pushing);
     assert_ok(key_material_open_kek(&m->rig->state, rig_g1(m->rig), &rig_g1(m->rig)->record.kek,

@@ -93,15 +93,19 @@ static void one_key_takes_one_place_under_all_its_names(void **state)
 static void who_registered_by_a_name_before_comes_by_its_address(void **state)
 {
     (void)state;
-    struct rig *rig = rig_ready_at(1);
+    struct rig *rig = rig_ready();
     struct rig_member m;
     struct identity name = named("branch13.example.net");
-    assert_ok(join_as(rig, &m, 13, 2, "branch13.example.net"));
-    assert_non_null(found(rig, &name));
-    rig_upgrade(rig, CLUSTER_LEVEL);
+    const struct group_record *g1 = &rig_g1(rig)->record;
+    rig_apply_at(rig, 1,
+                 &(struct command){CMD_MEMBER_REGISTERED, rig_wall(rig),
+                                   .u.member_registered = {g1->id,
+                                                           name,
+                                                           {addr_v4(10, 1, 13, 2), GDOI_PORT},
+                                                           .offered_generation = g1->generation}});
     rig_settle(rig);
     assert_non_null(found(rig, &name));
-    assert_ok(member_pull(rig, &m, 3333));
+    assert_ok(join_as(rig, &m, 13, 2, "branch13.example.net"));
     struct identity address = identity_from_addr(&m.at.addr);
     assert_non_null(found(rig, &address));
     assert_null(found(rig, &name));

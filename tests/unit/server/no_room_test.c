@@ -27,30 +27,26 @@ static void a_full_group_refuses_the_next_and_says_so(void **state)
     fleet_close(&f);
 }
 
-/* At both levels, as ids are counted otherwise. */
 static void a_group_out_of_sender_ids_refuses_and_says_so(void **state)
 {
     (void)state;
-    for (uint32_t level = 1; level <= CLUSTER_LEVEL; level++) {
-        struct rig *rig = rig_new_at(level);
-        struct rig_member m;
-        rig->groups[0].suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
-        rig->groups[0].sid_bits = 8;
-        core_ready(rig->core, true);
-        rig_pass(rig, 1000);
-        rig->primary = false; /* which would begin anew */
-        rig_settle(rig);
-        g1_of(rig)->record.next_sid = 256;
-        g1_of(rig)->keys.sids.next = 256;
-        events_mark();
-        member_init(rig, &m, 13, 2, RIG_PSK);
-        assert_ok(member_phase1(rig, &m));
-        assert_int_not_equal(member_pull(rig, &m, 3333), E_OK);
-        assert_int_equal(events_since(KS_GM_NO_ROOM), 1);
-        assert_int_equal(rig_g1(rig)->members.count, 0);
-        member_close(&m);
-        rig_free(rig);
-    }
+    struct rig *rig = rig_new();
+    struct rig_member m;
+    rig->groups[0].suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
+    rig->groups[0].sid_bits = 8;
+    core_ready(rig->core, true);
+    rig_pass(rig, 1000);
+    rig->primary = false; /* which would begin anew */
+    rig_settle(rig);
+    g1_of(rig)->keys.sids.next = 256;
+    events_mark();
+    member_init(rig, &m, 13, 2, RIG_PSK);
+    assert_ok(member_phase1(rig, &m));
+    assert_int_not_equal(member_pull(rig, &m, 3333), E_OK);
+    assert_int_equal(events_since(KS_GM_NO_ROOM), 1);
+    assert_int_equal(rig_g1(rig)->members.count, 0);
+    member_close(&m);
+    rig_free(rig);
 }
 
 static void a_group_near_its_sender_id_capacity_warns_once(void **state)

@@ -22,7 +22,7 @@ static struct pki_cert keys[CA_KEYS + 1], server_ca, server_cert;
 static struct x509_trust *server_trust;
 static char dir[] = "/tmp/ksd-pki-XXXXXX";
 static struct {
-    unsigned by_other_key, namesakes, by_configured_ca, former, at_upgrade, by_openssl;
+    unsigned by_other_key, namesakes, by_configured_ca, former, by_openssl;
 } covered;
 
 struct run {
@@ -337,14 +337,12 @@ static void preview_and_load_crls(struct run *r)
     EXPECT(r, -1, previewed == __builtin_popcount(before & ~holders_of(r)));
 }
 
-/* Every third seed registers its members and loads its CRLs before an upgrade. */
 static void check_server(struct run *r, const struct model_view *final)
 {
-    bool upgrades = r->seed % 3 == 0;
     const struct model_view bare = {&r->model, final->anchors, final->anchors, false};
-    struct model_view first = {&r->model, final->anchors, upgrades ? final->anchors : final->known, false};
+    struct model_view first = {&r->model, final->anchors, final->known, false};
     unsigned admitted = 0;
-    r->rig = rig_ready_at(upgrades ? PKI_LEVEL - 1 : CLUSTER_LEVEL);
+    r->rig = rig_ready();
     r->rig->config.own = pki_own(&server_cert, NULL);
     reload(r, read_config(r, false));
     EACH (n, r->model.members) {
@@ -356,12 +354,6 @@ static void check_server(struct run *r, const struct model_view *final)
     EXPECT(r, -1, holders_of(r) == admitted);
     preview_and_load_crls(r);
     first.has_crls = true;
-    if (upgrades) {
-        unsigned before = holders_of(r);
-        rig_upgrade(r->rig, CLUSTER_LEVEL);
-        rig_pass(r->rig, 2000);
-        covered.at_upgrade += holders_of(r) != before;
-    }
     /* A holder is judged by the path with which it registered, which may be any of the valid ones. */
     EACH (n, admitted) {
         bool holds = (holders_of(r) & ONE(n)) != 0;
@@ -423,7 +415,7 @@ static void servers_and_agents_agree_with_the_model(void **state)
     for (unsigned seed = 1; seed <= (seeds != NULL ? strtoul(seeds, NULL, 10) : SEEDS); seed++)
         run_seed(seed);
     assert_true(covered.by_other_key > 0 && covered.namesakes > 0 && covered.by_configured_ca > 0);
-    assert_true(covered.former > 0 && covered.at_upgrade > 0 && covered.by_openssl > 0);
+    assert_true(covered.former > 0 && covered.by_openssl > 0);
 }
 
 static int setup(void **state)

@@ -30,30 +30,28 @@ static void renew_kek(struct fleet *f)
 static void a_new_kek_comes_with_its_signing_key_and_from_the_primary(void **state)
 {
     (void)state;
-    for (unsigned level = 1; level <= CLUSTER_LEVEL; level++) {
-        struct fleet f;
-        struct push_received push;
-        fleet_open_at(&f, level);
-        add_node(f.rig, 0x11, addr_v4(10, 1, 11, 2));
-        add_node(f.rig, 0x22, addr_v4(10, 1, 12, 2));
-        elect(f.rig, 0x22, 2); /* this core is that server from here on */
-        memset(f.rig->node_id, 0x22, sizeof(f.rig->node_id));
-        rig_reload(f.rig); /* A server records its file once before an edit of it counts as a change. */
-        renew_kek(&f);
-        next_push(&f, &push);
-        const struct endpoint source = {addr_v4(10, 1, 12, 2), GDOI_PORT};
-        const struct signing_record *signing = &f.rig->state.signing;
-        assert_true(push.has_policy && push.policy.has_kek);
-        assert_int_equal(push.policy.kek.public_len, signing->public_len);
-        assert_memory_equal(push.policy.kek.public_key, signing->public_key, signing->public_len);
-        assert_true(endpoint_equal(&push.policy.rekey_src, &source));
-        rig_wire_clear(f.rig); /* its own copy */
-        assert_ok(member_pull(f.rig, &f.m[1], 3333));
-        assert_true(endpoint_equal(&f.m[1].pull.policy.rekey_src, &source));
-        assert_true(endpoint_equal(&f.m[1].pull.policy.rekey_dst, &f.m[1].at));
-        push_received_close(&push);
-        fleet_close(&f);
-    }
+    struct fleet f;
+    struct push_received push;
+    fleet_open(&f);
+    add_node(f.rig, 0x11, addr_v4(10, 1, 11, 2));
+    add_node(f.rig, 0x22, addr_v4(10, 1, 12, 2));
+    elect(f.rig, 0x22, 2); /* this core is that server from here on */
+    memset(f.rig->node_id, 0x22, sizeof(f.rig->node_id));
+    rig_reload(f.rig); /* A server records its file once before an edit of it counts as a change. */
+    renew_kek(&f);
+    next_push(&f, &push);
+    const struct endpoint source = {addr_v4(10, 1, 12, 2), GDOI_PORT};
+    const struct signing_record *signing = &f.rig->state.signing;
+    assert_true(push.has_policy && push.policy.has_kek);
+    assert_int_equal(push.policy.kek.public_len, signing->public_len);
+    assert_memory_equal(push.policy.kek.public_key, signing->public_key, signing->public_len);
+    assert_true(endpoint_equal(&push.policy.rekey_src, &source));
+    rig_wire_clear(f.rig); /* its own copy */
+    assert_ok(member_pull(f.rig, &f.m[1], 3333));
+    assert_true(endpoint_equal(&f.m[1].pull.policy.rekey_src, &source));
+    assert_true(endpoint_equal(&f.m[1].pull.policy.rekey_dst, &f.m[1].at));
+    push_received_close(&push);
+    fleet_close(&f);
 }
 
 /* One that is off for repair, or joins, would else leave the old key in use for hours, also where an operator wants another. */

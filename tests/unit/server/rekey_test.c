@@ -163,7 +163,7 @@ static void no_acknowledgements_asked_for_nobody_is_silent(void **state)
     member_register(rig, &m, 13, 2);
     for (int n = 0; n < 4; n++) {
         rig_wire_clear(rig);
-        assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+        assert_ok(rig_rekey(rig));
         rig_pass(rig, 21000);
         assert_false(rig_g1(rig)->pushing);
         assert_int_equal(rig_waiting(rig, &m.at), 3); /* to everyone each time */

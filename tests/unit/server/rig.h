@@ -393,15 +393,7 @@ static inline void rig_open_core(struct rig *rig)
     assert_ok(core_open(&rig->core, &options));
 }
 
-/* The level of a new cluster. ctest repeats the suites that must also hold during a rolling upgrade with
- * QUORATE_TEST_LEVEL set to each older level. */
-static inline uint32_t rig_default_level(void)
-{
-    const char *level = getenv("QUORATE_TEST_LEVEL");
-    return level != NULL ? (uint32_t)strtoul(level, NULL, 10) : CLUSTER_LEVEL;
-}
-
-/* Completes a rolling upgrade to the given level. */
+/* Raises the cluster level, as a conversion or the end of a rolling upgrade does. */
 static inline void rig_upgrade(struct rig *rig, uint32_t level)
 {
     struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .time_ms = rig_wall(rig)};
@@ -411,6 +403,14 @@ static inline void rig_upgrade(struct rig *rig, uint32_t level)
         memcpy(set->servers[set->server_count], rig->state.nodes[set->server_count].id, NODE_ID_LEN);
     rig_apply(rig, &command, NULL, NULL);
     assert_int_equal(rig->state.level, level);
+}
+
+/* Applies a command as an entry of an old log, and then converts the state. */
+static inline void rig_apply_at(struct rig *rig, uint32_t level, const struct command *command)
+{
+    ks_state_set_level(&rig->state, level);
+    rig_apply(rig, command, NULL, NULL);
+    rig_upgrade(rig, CLUSTER_LEVEL);
 }
 
 /* Group G1 (3333) for everyone with a key; keys for 10.1.13.2, 10.1.14.0/24 and 10.2.0.0/16. Nothing
@@ -468,7 +468,7 @@ static inline struct rig *rig_new_at(uint32_t level)
 
 static inline struct rig *rig_new(void)
 {
-    return rig_new_at(rig_default_level());
+    return rig_new_at(CLUSTER_LEVEL);
 }
 
 /* Signing key, groups, keys: all committed. */
@@ -485,7 +485,13 @@ static inline struct rig *rig_ready_at(uint32_t level)
 
 static inline struct rig *rig_ready(void)
 {
-    return rig_ready_at(rig_default_level());
+    return rig_ready_at(CLUSTER_LEVEL);
+}
+
+/* Requests a rekey of group G1, as an operator does. */
+static inline err_t rig_rekey(struct rig *rig)
+{
+    return core_ask_keys(rig->core, "G1", &(struct core_key_request){.what = REQUEST_REKEY}, NULL, NULL);
 }
 
 /* Loads the edited configuration, as SIGHUP does. */

@@ -135,7 +135,7 @@ static void a_silent_member_holds_up_neither_a_rekey_nor_an_edit(void **state)
             config.selectors[0].dst.bits = 17;
             rig_set_g1(f.rig, &config);
         } else {
-            assert_ok(core_rekey(f.rig->core, "G1", NULL, NULL));
+            assert_ok(rig_rekey(f.rig));
         }
         rig_pass(f.rig, next_ms + 1000);
         assert_int_equal(rig_g1(f.rig)->record.seq, ++seq);

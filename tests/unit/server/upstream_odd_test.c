@@ -454,33 +454,6 @@ static void its_entries_are_adopted(void **state)
     odd_close(&o);
 }
 
-static size_t unknown_outcomes;
-
-static void count_unknown_outcome(void *context, const char *who, const char *what, const json_t *lines)
-{
-    (void)context;
-    assert_string_equal(who, "upstream");
-    assert_non_null(strstr(json_string_value(json_array_get(lines, 0)), "stops being encrypted"));
-    unknown_outcomes += strstr(what, "unknown outcome") != NULL;
-}
-
-static void an_adopted_loss_is_audited_even_if_the_result_is_lost(void **state)
-{
-    (void)state;
-    struct odd o;
-    odd_open(&o);
-    o.source.adopts = true;
-    follow(&o);
-    o.here->state.level = REVISION_AUDIT_LEVEL - 1; /* Later, the revision carries its own record. */
-    o.here->core->ports.audit = count_unknown_outcome;
-    o.here->commit = RIG_LOSE;
-    o.policy.selectors[0].src.bits = 18;
-    add_tek(&o, fixture_cbc);
-    push(&o, &o.policy, &o.policy.kek);
-    assert_true(unknown_outcomes > 0); /* Each attempt is recorded. */
-    odd_close(&o);
-}
-
 static void short_lives_are_a_warning(void **state)
 {
     (void)state;
@@ -504,7 +477,6 @@ int main(void)
         cmocka_unit_test(a_key_here_makes_way_for_one_of_theirs),
         cmocka_unit_test(what_the_operator_allows_is_taken),
         cmocka_unit_test(its_entries_are_adopted),
-        cmocka_unit_test(an_adopted_loss_is_audited_even_if_the_result_is_lost),
         cmocka_unit_test(short_lives_are_a_warning),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,9 +21,9 @@ static void assert_gets_nothing(struct rig *rig, struct rig_member *m, err_t err
     assert_int_equal(rig_metric(rig, METRIC_PULL_REFUSED), 1);
 }
 
-static void register_after(uint32_t level)
+static void register_after(void)
 {
-    struct rig *rig = rig_ready_at(level);
+    struct rig *rig = rig_ready();
     struct rig_member m;
     member_init(rig, &m, 13, 2, RIG_PSK);
     assert_ok(member_phase1(rig, &m));
@@ -36,14 +36,13 @@ static void register_after(uint32_t level)
 static void a_living_sa_registers_no_more(void **state)
 {
     (void)state;
-    register_after(1);
-    register_after(CLUSTER_LEVEL);
+    register_after();
 }
 
 /* Message 2 is out, with no key in it; message 3 comes behind the withdrawal. */
-static void register_across(uint32_t level, enum ks_contact contact)
+static void register_across(enum ks_contact contact)
 {
-    struct rig *rig = rig_ready_at(level);
+    struct rig *rig = rig_ready();
     struct rig_member m;
     member_init(rig, &m, 13, 2, RIG_PSK);
     assert_ok(member_phase1(rig, &m));
@@ -62,25 +61,19 @@ static void register_across(uint32_t level, enum ks_contact contact)
 static void nor_does_one_that_has_begun_to(void **state)
 {
     (void)state;
-    register_across(CLUSTER_LEVEL, CONTACT_WHOLE);
-}
-
-static void nor_in_the_middle_of_an_upgrade(void **state)
-{
-    (void)state;
-    register_across(1, CONTACT_WHOLE);
+    register_across(CONTACT_WHOLE);
 }
 
 static void nor_at_a_server_that_was_cut_off_meanwhile(void **state)
 {
     (void)state;
-    register_across(CLUSTER_LEVEL, CONTACT_MINORITY);
+    register_across(CONTACT_MINORITY);
 }
 
 /* Deletes a registered member's key. A key for a wider range is added earlier, or by the same change. */
-static bool stays_under_a_wider_key(uint32_t level, bool added_earlier)
+static bool stays_under_a_wider_key(bool added_earlier)
 {
-    struct rig *rig = rig_ready_at(level);
+    struct rig *rig = rig_ready();
     struct rig_member m;
     struct config_psk *wider = &rig->psks[rig->config.psk_count++];
     assert_ok(prefix_parse(&wider->peer, "10.0.0.0/8"));
@@ -99,9 +92,8 @@ static bool stays_under_a_wider_key(uint32_t level, bool added_earlier)
 static void a_wider_key_prevents_eviction_only_as_a_replacement(void **state)
 {
     (void)state;
-    assert_false(stays_under_a_wider_key(REVOCATION_LEVEL, true));
-    assert_true(stays_under_a_wider_key(REVOCATION_LEVEL, false));
-    assert_true(stays_under_a_wider_key(ADMIT_LEVEL, true)); /* Level 2 logs must replay unchanged. */
+    assert_false(stays_under_a_wider_key(true));
+    assert_true(stays_under_a_wider_key(false));
 }
 
 static void count_naming(void *count, const struct event_record *record)
@@ -136,7 +128,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_living_sa_registers_no_more),
         cmocka_unit_test(nor_does_one_that_has_begun_to),
-        cmocka_unit_test(nor_in_the_middle_of_an_upgrade),
         cmocka_unit_test(nor_at_a_server_that_was_cut_off_meanwhile),
         cmocka_unit_test(a_wider_key_prevents_eviction_only_as_a_replacement),
         cmocka_unit_test(a_refusal_names_the_member_when_traces_are_rate_limited),

@@ -1,7 +1,7 @@
 /* The access decision at levels 2 and 3. It is repeated at the log index of each registration, so that a
  * withdrawal that was committed first takes effect. revoke_test.c covers level 4. */
 #include "cluster/access/bar_table.h"
-#include "cluster/access/compat/level3_evict.h"
+#include "cluster/conversion/level3_evict.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_claim.h"
 #include "cluster/state/ks_psk.h"

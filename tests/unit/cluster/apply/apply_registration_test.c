@@ -198,9 +198,11 @@ static void a_reset_starts_sender_ids_again_under_a_new_key_only(void **state)
     assert_ok(register_requesting_ids(ks, 2, 4));
     assert_int_equal(ks->result.member->record.first_sid, 0);
     /* Member 1 still uses the old TEK with sender ID 0, so member 2 must not receive that TEK. */
+    const struct ks_member *second = ks->result.member;
+    assert_ok(ks_raise_level(ks, SERVICE_LEVEL));
     struct group_policy policy;
-    assert_ok(key_download_build(&ks->state, group, &ks->wrap, ks->result.member, PEER_FIRST, CONTACT_WHOLE,
-                                 ks->now_ms, &policy));
+    assert_ok(key_download_build(&ks->state, group, &ks->wrap, second, PEER_FIRST, CONTACT_WHOLE, ks->now_ms,
+                                 &policy));
     assert_int_equal(policy.tek_count, 1);
     assert_int_equal(policy.teks[0].spi, c.u.rekey.tek.spi);
     assert_int_equal(policy.sid_count, 4);

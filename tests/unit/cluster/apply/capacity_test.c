@@ -278,7 +278,7 @@ static void a_gikev2_receiver_consumes_no_sender_id(void **state)
 static void level_3_still_allocates_an_id_to_a_receiver(void **state)
 {
     struct ks *ks = *state;
-    const struct ks_group *group = enable_gikev2(ks, GIKEV2_LEVEL);
+    const struct ks_group *group = enable_gikev2(ks, RECEIVERS_LEVEL - 1);
     assert_ok(admit_with(ks, OWN_KEYS, 1, 0, true));
     assert_int_equal(ks->result.member->record.sid_count, 1);
     assert_int_equal(group->keys.sids.next, 1);

@@ -11,6 +11,8 @@
 #include "cluster/apply/ks_apply.h"
 #include "cluster/apply/ks_load.h"
 #include "cluster/keys/build.h"
+#include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/tek_runway.h"
 #include "tests/lib/test.h"
 
 static const uint64_t start_ms = 1800000000000; /* a moment in 2027 */
@@ -146,18 +148,43 @@ static inline err_t set_signing_key(struct ks *ks, uint32_t version)
     return apply(ks, &c);
 }
 
-/* Applies a level 1 rekey with a placeholder for its datagram, and returns the command in *out. */
+/* Builds the REKEY command that a level 1 log holds, with a placeholder for its datagram. With split, a runway
+ * key keeps its scheduled start. */
+static inline void level1_command(struct ks *ks, uint32_t group_id, enum rekey_kind kind, bool sid_reset,
+                                  bool split, struct command *out)
+{
+    static const uint8_t push[] = "sealed";
+    static struct rekey_draft draft;
+    const struct draft_input in = {&ks->state, ks_state_group(&ks->state, group_id), &ks->wrap, &ks->rng,
+                                   ks->now_ms};
+    const struct group_record *r = &in.group->record;
+    const bool is_initial = kind == REKEY_INITIAL;
+    draft = (struct rekey_draft){.command = {.group_id = group_id,
+                                             .epoch = ks->state.cluster.coop_epoch,
+                                             .generation = r->generation + 1,
+                                             .policy_version = r->policy_version,
+                                             .seq = r->seq + !is_initial,
+                                             .kind = kind,
+                                             .sid_reset = sid_reset}};
+    if (is_initial || kind == REKEY_KEK || (kind == REKEY_POLICY && rekey_terms_changed(r)))
+        assert_ok(rekey_draft_add_kek(&draft, &in));
+    uint64_t created_ms;
+    const struct tek_record *runway = sid_reset ? NULL : tek_runway_next(r, ks->now_ms, split, &created_ms);
+    assert_ok(runway != NULL ? rekey_draft_add_committed_tek(&draft, &in, runway, created_ms)
+                             : rekey_draft_add_new_tek(&draft, &in, false));
+    draft.command.tek.sid_epoch = r->sid_epoch + sid_reset;
+    if (!is_initial) {
+        memcpy(draft.command.kek_spi, r->kek.spi, KEK_SPI_LEN);
+        draft.command.push = BYTES_OF(push);
+    }
+    *out = (struct command){.type = CMD_REKEY, .time_ms = ks->now_ms, .u.rekey = draft.command};
+}
+
+/* Applies a level 1 rekey, and returns the command in *out. */
 static inline err_t rekey_with_push(struct ks *ks, uint32_t group_id, enum rekey_kind kind, bool sid_reset,
                                     struct command *out)
 {
-    static const uint8_t push[] = "sealed";
-    struct rekey_due due = {.group_id = group_id, .kind = kind, .level1.sid_reset = sid_reset};
-    struct rekey_draft *draft;
-    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
-    rekey_draft_command(draft, ks->now_ms, out);
-    if (kind != REKEY_INITIAL)
-        out->u.rekey.push = (struct bytes){push, sizeof(push)};
-    rekey_draft_free(draft);
+    level1_command(ks, group_id, kind, sid_reset, false, out);
     return apply(ks, out);
 }
 

@@ -1,4 +1,4 @@
-/* Loading reproduces the state and rejects damaged rows. state/tables_test.c damages every table.
+/* Loading reproduces the state and rejects damaged rows. tests/vectors/cluster/tables_test.c damages every table.
  *
  * register_member(ks, g, n) registers member n, at 10.2.2.n, in the group with ID g (apply/ks_fixture.h).
  * compare_with_rows() asserts that reloading the store reproduces the state. */

@@ -7,7 +7,6 @@
 
 #include "cluster/access/bars.h"
 #include "cluster/apply/ks_restore.h"
-#include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/sender_ids.h"
@@ -282,29 +281,15 @@ static void sender_ids_start_again_with_a_new_key(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = test_config("counter", 4444);
-    struct group_policy policy;
-    struct command c;
     config.suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
     config.sid_bits = 8;
     assert_ok(set_group(ks, &config));
     assert_ok(rekey(ks, 2, REKEY_INITIAL));
     const struct group_record *r = &group_of(ks, 2)->record;
     assert_ok(register_with_offer(ks, 2, 1, r->generation, r->seq, 1));
-    assert_false(level1_resets_sids(r));
     restore(ks);
-    r = &group_of(ks, 2)->record;
-    assert_true(level1_resets_sids(r));
-    assert_err(key_download_build(&ks->state, group_of(ks, 2), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
-                                  ks->now_ms, &policy),
-               E_EXPIRED);
-    assert_ok(elect(ks, ks->state.cluster.coop_epoch + 1));
-    assert_ok(rekey_with_push(ks, 2, REKEY_KEK, true, &c));
-    assert_false(level1_resets_sids(&group_of(ks, 2)->record));
-    assert_ok(key_download_build(&ks->state, group_of(ks, 2), &ks->wrap, NULL, PEER_FIRST, CONTACT_WHOLE,
-                                 ks->now_ms, &policy));
-    assert_int_equal(policy.tek_count, 1);
-    assert_int_equal(policy.teks[0].spi, c.u.rekey.tek.spi);
-    group_policy_close(&policy);
+    assert_ok(ks_raise_level(ks, SERVICE_LEVEL));
+    assert_int_equal(group_of(ks, 2)->record.tek_count, 0);
 }
 
 static uint32_t generate_spi(struct ks *ks)

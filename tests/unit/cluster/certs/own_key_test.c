@@ -7,6 +7,7 @@
 
 #include "cluster/certs/node_key.h"
 #include "tests/lib/test.h"
+#include "tests/unit/cluster/certs/plain_key.h"
 
 struct fixture {
     char dir[64], node_key[96];
@@ -93,7 +94,7 @@ static void a_key_in_clear_is_read_as_well(void **state)
     struct fixture *f = *state;
     struct cert_key *again;
     bool sealed = true;
-    assert_ok(cert_key_store(f->key, &disk_real, f->dir, "k"));
+    store_plain_key(f->key, f->dir, "k");
     assert_ok(own_key_load(&f->place, "k", &again, &sealed));
     assert_false(sealed);
     assert_same_key(f->key, again);

@@ -1,7 +1,9 @@
-/* format_test.c - encodes random values of every row and command at every cluster level.
+/* format_test.c - encodes random values of every row and command at every level from SERVICE_LEVEL.
  *
  * The cases come from records.def and command.def, so a new format does not compile without a generator. Each
  * generator has an oracle next to it, which states the levels of the newer fields independently of the codecs. */
+#include <sys/param.h>
+
 #include "cluster/command/command.h"
 #include "cluster/command/level.h"
 #include "cluster/command/tally_entry.h"
@@ -71,16 +73,6 @@ static void extend_config(struct draw *d, struct group_config *config)
     config->mode = coin(d) ? GROUP_MODE_PASSIVE : GROUP_MODE_ENCRYPT;
 }
 
-static void config_levels(struct levels *l, const struct group_config *config)
-{
-    essential(l, 2, config->selector_count > 100 || config->rule_count > 64);
-    for (size_t i = 0; i < config->selector_count; i++)
-        essential(l, 2, config->selectors[i].deny);
-    for (size_t i = 0; i < config->rule_count; i++)
-        essential(l, 2, !config->rules[i].is_prefix && config->rules[i].identity.data[0] == '*');
-    essential(l, 3, config->mode != GROUP_MODE_ENCRYPT);
-}
-
 static void extend_node(struct draw *d, struct node_record *node)
 {
     node->next_cert[0] = coin(d);
@@ -88,12 +80,6 @@ static void extend_node(struct draw *d, struct node_record *node)
         snprintf(node->host, sizeof(node->host), "ks%u.example.net", draw_u32(d));
     if (coin(d))
         node->advertised = (struct host_port){"192.0.2.1", 849};
-}
-
-static void node_levels(struct levels *l, const struct node_record *node)
-{
-    optional(l, 2, node->next_cert[0] != 0);
-    optional(l, 3, node->host[0] != '\0' || node->advertised.port != 0);
 }
 
 static void extend_status(struct draw *d, struct member_status *status)
@@ -118,10 +104,6 @@ static void extend_status(struct draw *d, struct member_status *status)
 
 static void status_levels(struct levels *l, const struct member_status *status)
 {
-    optional(l, 3, status->mode_known || status->interval_s != 0);
-    optional(l, 5, status->servers.count != 0 || status->problem != REPORT_PROBLEM_NONE);
-    optional(l, 5, status->replay_formats != 0);
-    optional(l, 6, status->site.host_name[0] != '\0');
     optional(l, 7, status->covered.protocol != ROUTING_NONE || status->lacked_seq != 0);
 }
 
@@ -423,84 +405,12 @@ enum row {
 #undef RECORD
 };
 
-static void keys_levels(struct levels *l, const struct keys_record *r)
-{
-    optional(l, 7, r->corrected_ms != 0);
-    optional(l, 6, r->unverified_seq != 0);
-    optional(l, 6, r->previous_end_ms != 0 || r->withdrawn_end_ms != 0);
-    optional(l, 5, r->reset_causes != 0 || r->reset_obstacle != OBSTACLE_NONE);
-    optional(l, 4, r->replacement.step != REPLACEMENT_NONE);
-}
-
 static void row_levels(struct levels *l, enum row row, const union value *v)
 {
-    switch (row) {
-    case ROW_anchor_record:
-        essential(l, 3, crl_is_index(v->anchor_record.crl));
-        optional(l, 4, v->anchor_record.facts.ca_id != 0);
-        optional(l, 5, v->anchor_record.chain.len != 0 || v->anchor_record.relations.pki != 0);
-        break;
-    case ROW_audit_record:
-        essential(l, 3, v->audit_record.sealed);
-        break;
-    case ROW_barred_record:
-        essential(l, 4, v->barred_record.admitted_count != 0);
-        optional(l, 4, v->barred_record.proof_issuer != 0);
-        break;
-    case ROW_cluster_record:
-        essential(l, 3, v->cluster_record.calendar_offset_ms != 0);
+    if (row == ROW_cluster_record)
         essential(l, 7, v->cluster_record.setback_ms != 0);
-        break;
-    case ROW_group_record:
-        config_levels(l, &v->group_record.config);
-        optional(l, 3, v->group_record.delivery_kbps != 0);
-        essential(l, 5, v->group_record.teks[0].replay.format != REPLAY_UNSPECIFIED);
-        break;
-    case ROW_keys_record:
-        keys_levels(l, &v->keys_record);
-        break;
-    case ROW_holders_record:
-        optional(l, 7, v->holders_record.only_suspected);
-        optional(l, 5, v->holders_record.seqs_unknown);
-        break;
-    case ROW_departure_record:
-        optional(l, 4, v->departure_record.from_ms != 0);
-        break;
-    case ROW_ca_rollover:
-        optional(l, 5, v->ca_rollover.retired_count != 0);
-        break;
-    case ROW_member_record:
-        optional(l, 5,
-                 v->member_record.former_server != 0 || v->member_record.retries != 0 ||
-                     v->member_record.has_returned);
-        optional(l, 4, v->member_record.confirmed_seq != 0 || v->member_record.key.known);
-        essential(l, 2, v->member_record.proof != PROOF_UNKNOWN);
-        essential(l, 3, v->member_record.protocol.gikev2);
-        optional(l, 3, v->member_record.path != NULL);
-        optional(l, 4, member_cert_path(&v->member_record)->names.len != 0);
-        optional(l, 6, member_cert_path(&v->member_record)->own_expiry.until_s != 0);
-        break;
-    case ROW_node_record:
-        node_levels(l, &v->node_record);
-        break;
-    case ROW_psk_record:
-        essential(l, 2, v->psk_record.names[0] != '\0');
-        essential(l, 3, v->psk_record.of_branch);
-        optional(l, 6, v->psk_record.is_second);
-        break;
-    case ROW_revision_record:
-        optional(l, 6, v->revision_record.keeps_access);
-        break;
-    case ROW_rekey_record:
-        essential(l, 2, v->rekey_record.kind >= REKEY_DELETE);
-        break;
-    case ROW_status_record:
+    if (row == ROW_status_record)
         status_levels(l, &v->status_record.status);
-        optional(l, 5, v->status_record.status.time_slot != 0);
-        break;
-    default:
-        break;
-    }
 }
 
 /* Commands. draw_command_of leaves out most newer fields, because command_test.c has checksums of its output. */
@@ -533,14 +443,6 @@ static struct bytes draw_tally(struct draw *d)
             write_u8(&w, (uint8_t)(1 + draw_below(d, UINT8_MAX)));
     }
     return writer_bytes(&w);
-}
-
-static void tally_levels(struct levels *l, struct bytes entries)
-{
-    struct reader r = reader_over(entries);
-    for (struct tally_entry entry; tally_entry_next(&r, &entry);)
-        optional(l, 5, entry.retries != 0 || entry.outcome == TALLY_PENDING);
-    assert_ok(reader_end(&r));
 }
 
 static void extend_command(struct draw *d, struct command *c)
@@ -584,66 +486,8 @@ static void extend_command(struct draw *d, struct command *c)
 static void command_levels(struct levels *l, const struct command *c)
 {
     essential(l, level_of_command(&level_own, c->type), true);
-    switch (c->type) {
-    case CMD_ANCHOR_SET:
-        essential(l, 3, crl_is_index(c->u.anchor_set.anchor.crl));
-        optional(l, 4, c->u.anchor_set.anchor.facts.ca_id != 0);
-        optional(l, 5, c->u.anchor_set.anchor.chain.len != 0);
-        break;
-    case CMD_ANCHOR_FACTS:
-        optional(l, 5, c->u.anchor_facts.relations.pki != 0);
-        break;
-    case CMD_GROUP_SET:
-        config_levels(l, c->u.group_set.config);
-        break;
-    case CMD_JOIN_TOKEN_USED:
-        node_levels(l, &c->u.join_token_used.node);
-        break;
-    case CMD_KEYS_MADE:
-        essential(l, 3, c->u.keys_made.final_message.len > 1024);
-        break;
-    case CMD_MEMBER_ADMITTED:
-        essential(l, 3, c->u.member_admitted.protocol.gikev2);
-        optional(l, 3, c->u.member_admitted.path.until_s != 0);
-        optional(l, 4, c->u.member_admitted.path.names.len != 0);
-        optional(l, 6, c->u.member_admitted.path.own_expiry.until_s != 0);
-        break;
-    case CMD_MEMBER_REPORT:
+    if (c->type == CMD_MEMBER_REPORT)
         status_levels(l, &c->u.member_report.status);
-        break;
-    case CMD_MEMBER_SERVED:
-        optional(l, 2, c->u.member_served.has_details);
-        essential(l, 3, c->u.member_served.protocol.gikev2);
-        optional(l, 3, c->u.member_served.proof_tag != 0 || c->u.member_served.path.until_s != 0);
-        optional(l, 4, c->u.member_served.path.names.len != 0);
-        optional(l, 6, c->u.member_served.path.own_expiry.until_s != 0);
-        optional(l, 5, c->u.member_served.has_peer_level);
-        break;
-    case CMD_NODE_REMOVE:
-        optional(l, 4, c->u.node_remove.absent_since_ms != 0);
-        break;
-    case CMD_NODE_SET:
-        node_levels(l, &c->u.node_set.node);
-        break;
-    case CMD_PSK_SET:
-        essential(l, 2, c->u.psk_set.psk.names[0] != '\0');
-        break;
-    case CMD_KEYS_ASKED:
-        optional(l, 5, c->u.keys_asked.repairs_time);
-        break;
-    case CMD_PUSH_TALLY:
-        tally_levels(l, c->u.push_tally.entries);
-        break;
-    case CMD_PUSH_DONE:
-        optional(l, 3, c->u.push_done.measured_kbps != 0);
-        break;
-    case CMD_REKEY:
-        essential(l, 2, c->u.rekey.push.len > 10240);
-        essential(l, 3, c->u.rekey.push.len > 32768);
-        break;
-    default:
-        break;
-    }
 }
 
 /* One interface for all formats. */
@@ -763,7 +607,7 @@ static void every_format_round_trips_with_only_the_fields_of_the_level(void **st
             draw_value(f, &d, &drawn);
             memcpy(&copy, &drawn, f->size);
             struct writer full = encode(f, &drawn, CLUSTER_LEVEL, full_buf);
-            for (uint32_t level = f->first_level; level <= CLUSTER_LEVEL; level++) {
+            for (uint32_t level = MAX(f->first_level, SERVICE_LEVEL); level <= CLUSTER_LEVEL; level++) {
                 check_level(f, level, writer_bytes(&full));
                 EXPECT(memcmp((uint8_t *)&copy, (uint8_t *)&drawn, f->size) == 0); /* Encoding only reads. */
             }
@@ -858,12 +702,26 @@ static void a_tail_after_an_absent_one_cannot_be_encoded(void **state)
     assert_err(writer_end(&w), E_INTERNAL);
 }
 
+static void a_field_above_the_level_is_omitted_or_refused(UNUSED void **state)
+{
+    struct writer w = writer_over(full_buf, sizeof(full_buf));
+    struct codec c = codec_encoder(&w, SERVICE_LEVEL);
+    assert_true(codec_omit_below(&c, SERVICE_LEVEL, true) && codec_refuse_below(&c, SERVICE_LEVEL, true));
+    assert_false(codec_omit_below(&c, SERVICE_LEVEL + 1, true));
+    assert_false(codec_refuse_below(&c, SERVICE_LEVEL + 1, false));
+    assert_ok(writer_end(&w));
+    codec_refuse_below(&c, SERVICE_LEVEL + 1, true);
+    assert_err(writer_end(&w), E_UNSUPPORTED);
+    assert_int_equal(c.refused_level, SERVICE_LEVEL + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_format_round_trips_with_only_the_fields_of_the_level),
         cmocka_unit_test(a_row_that_is_too_short_too_long_or_of_an_unknown_version_is_refused),
         cmocka_unit_test(a_tail_after_an_absent_one_cannot_be_encoded),
+        cmocka_unit_test(a_field_above_the_level_is_omitted_or_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

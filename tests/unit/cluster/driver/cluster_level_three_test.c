@@ -5,10 +5,11 @@
  * has no data. retry_until_ok() declares the variable completion, and repeats a call through elections.
  * row_of(a, b) is b's row in a's node table. level_own describes this build, which a server runs if its
  * build field is NULL. */
+#include "cluster/driver/heartbeat.h"
 #include "cluster/services/services.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-enum { OWN_LEVEL = CLUSTER_LEVEL };
+enum { OWN_LEVEL = CLUSTER_LEVEL, NEXT_LEVEL };
 
 static const struct peer *peer_of(const struct ks *observer, const struct ks *subject)
 {
@@ -16,14 +17,14 @@ static const struct peer *peer_of(const struct ks *observer, const struct ks *su
 }
 
 /* Describes a release that supports cluster levels up to the given one. CMD_NODE_PRIORITY serves as an
- * example of a command that requires level 2. The result is static, because the servers use it until the
+ * example of a command that requires the next level. The result is static, because the servers use it until the
  * teardown. */
 static const struct level_build *build_of(uint32_t level)
 {
-    static struct level_build builds[OWN_LEVEL + 2];
+    static struct level_build builds[NEXT_LEVEL + 1];
     builds[level] = level_own;
     builds[level].level = level;
-    builds[level].of_command[CMD_NODE_PRIORITY] = 2;
+    builds[level].of_command[CMD_NODE_PRIORITY] = NEXT_LEVEL;
     return &builds[level];
 }
 
@@ -31,16 +32,15 @@ static void each_server_reports_the_level_of_its_build(void **state)
 {
     struct lab *lab = *state;
     struct cluster_peer_status peers[KS_NODE_MAX];
-    lab->ks[1].build = build_of(OWN_LEVEL + 1);
+    lab->ks[1].build = build_of(NEXT_LEVEL);
     lab_form_cluster(lab);
-    wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == OWN_LEVEL + 1 &&
+    wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == NEXT_LEVEL &&
                         peer_of(&lab->ks[0], &lab->ks[2])->level == OWN_LEVEL);
     assert_int_equal(cluster_peers(lab->ks[0].cluster, peers), 3);
     for (size_t i = 0; i < 3; i++)
         assert_int_equal(peers[i].level,
-                         memcmp(peers[i].node.id, lab->ks[1].cluster->node_id, NODE_ID_LEN) == 0
-                             ? OWN_LEVEL + 1
-                             : OWN_LEVEL);
+                         memcmp(peers[i].node.id, lab->ks[1].cluster->node_id, NODE_ID_LEN) == 0 ? NEXT_LEVEL
+                                                                                                 : OWN_LEVEL);
     /* A server can return with another build, so its level is learned again. */
     ks_close(&lab->ks[1]);
     lab->ks[1].build = NULL;
@@ -60,27 +60,38 @@ static bool deliver_heartbeat(const struct lab *lab, const struct writer *heartb
     return false;
 }
 
-/* Heartbeat versions 1 and 2 predate cluster levels. */
-static void a_heartbeat_without_a_level_means_level_1(void **state)
+/* Release 0.1.0 sent shorter heartbeats. */
+static void a_heartbeat_of_an_old_version_is_ignored_and_logged_once(void **state)
 {
     struct lab *lab = *state;
-    uint8_t buf[80];
-    lab->ks[1].build = build_of(OWN_LEVEL + 1);
+    uint8_t heartbeat[2 + 8 + 8 + 8 + 32] = {1, 0,
+                                             0xff}; /* the version, the flags and a huge applied index */
     lab_form_cluster(lab);
-    wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == OWN_LEVEL + 1);
-    uint64_t applied = peer_of(&lab->ks[0], &lab->ks[1])->applied_index;
-    for (uint8_t version = 1; version <= 2; version++) {
-        struct writer w = writer_over(buf, sizeof(buf));
-        write_u8(&w, version);
-        write_u8(&w, 1);                         /* flags */
-        write_u64(&w, applied + 1000 + version); /* the applied index */
-        write_zeros(&w, 8 + 8 + 32);             /* the commit index and the state mark */
-        if (version == 2)
-            write_u64(&w, cluster_now_ms(lab->ks[1].cluster));
-        wait_until(lab, deliver_heartbeat(lab, &w, applied + 1000 + version));
-        assert_int_equal(peer_of(&lab->ks[0], &lab->ks[1])->level, 1);
-        wait_until(lab, peer_of(&lab->ks[0], &lab->ks[1])->level == OWN_LEVEL + 1); /* the next real one */
-    }
+    struct cluster *c = lab->ks[0].cluster;
+    struct peer *peer = peers_find(c, lab->ks[1].cluster->node_id);
+    const uint64_t applied = peer->applied_index, logged = event_count(EV_SERVER_TOO_OLD);
+    heartbeat_on_message(c, peer, BYTES_OF(heartbeat));
+    heartbeat_on_message(c, peer, BYTES_OF(heartbeat));
+    assert_int_equal(peer->applied_index, applied);
+    assert_int_equal(event_count(EV_SERVER_TOO_OLD), logged + 1);
+}
+
+static void a_build_below_the_service_level_is_ignored_and_logged(void **state)
+{
+    static struct level_build announced;
+    struct lab *lab = *state;
+    announced = level_own;
+    lab->ks[1].build = &announced;
+    lab_form_cluster(lab);
+    ks_close(&lab->ks[2]);
+    ks_close(&lab->ks[0]);
+    const uint64_t logged = event_count(EV_SERVER_TOO_OLD);
+    announced.level = SERVICE_LEVEL - 1; /* Its heartbeats carry this level. */
+    ks_start(&lab->ks[0]);
+    wait_until(lab, event_count(EV_SERVER_TOO_OLD) == logged + 1);
+    assert_false(peer_of(&lab->ks[0], &lab->ks[1])->has_heartbeat);
+    wait_until(lab, lab->ks[1].fatal == E_OLD_BUILD); /* It still hears the cluster level. */
+    assert_false(lab->ks[0].ready);
 }
 
 /* During a rolling upgrade, an older server ignores the fields that it does not know. */
@@ -110,15 +121,15 @@ static err_t set_priority(struct ks *via, const struct ks *subject, struct compl
     return cluster_priority(via->cluster, subject->cluster->node_id, 70, on_completion, completion);
 }
 
-static void assert_level_2_command_refused(struct ks *via)
+static void assert_new_command_refused(struct ks *via)
 {
     struct completion completion;
     struct cluster_status status;
     wait_until(via->lab, via->ready);
     assert_err(set_priority(via, via, &completion), E_UNSUPPORTED);
     cluster_status(via->cluster, &status);
-    assert_int_equal(status.level, 1);
-    assert_int_equal(status.level_refused, 2);
+    assert_int_equal(status.level, OWN_LEVEL);
+    assert_int_equal(status.level_refused, NEXT_LEVEL);
 }
 
 static void upgrade(struct ks *ks, const struct level_build *build)
@@ -147,17 +158,17 @@ static void form_with_build(struct lab *lab, const struct level_build *build)
 static void the_level_rises_when_the_last_server_is_upgraded(void **state)
 {
     struct lab *lab = *state;
-    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
+    const struct level_build *old_build = build_of(OWN_LEVEL), *new_build = build_of(NEXT_LEVEL);
     form_with_build(lab, old_build);
-    assert_level_2_command_refused(&lab->ks[0]);
+    assert_new_command_refused(&lab->ks[0]);
     upgrade(&lab->ks[2], new_build);
     upgrade(&lab->ks[1], new_build);
-    assert_level_2_command_refused(wait_for_leader(lab));
-    assert_level_2_command_refused(&lab->ks[1]);
-    assert_true(all_at_level(lab, 1));
+    assert_new_command_refused(wait_for_leader(lab));
+    assert_new_command_refused(&lab->ks[1]);
+    assert_true(all_at_level(lab, OWN_LEVEL));
     uint64_t logged = event_count(EV_CLUSTER_LEVEL);
     upgrade(&lab->ks[0], new_build);
-    wait_until(lab, all_at_level(lab, 2));
+    wait_until(lab, all_at_level(lab, NEXT_LEVEL));
     assert_true(event_count(EV_CLUSTER_LEVEL) > logged);
     wait_until(lab, states_agree(lab));
     for (size_t i = 0; i < SERVERS; i++)
@@ -165,7 +176,7 @@ static void the_level_rises_when_the_last_server_is_upgraded(void **state)
     wait_until(lab, row_of(&lab->ks[0], &lab->ks[2])->priority == 70);
     /* The level is in the store, so it survives a restart. */
     upgrade(&lab->ks[1], new_build);
-    assert_int_equal(cluster_state(lab->ks[1].cluster)->level, 2);
+    assert_int_equal(cluster_state(lab->ks[1].cluster)->level, NEXT_LEVEL);
     wait_until(lab, states_agree(lab));
 }
 
@@ -173,7 +184,7 @@ static void the_level_rises_when_the_last_server_is_upgraded(void **state)
 static void the_level_waits_for_a_server_that_is_down(void **state)
 {
     struct lab *lab = *state;
-    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
+    const struct level_build *old_build = build_of(OWN_LEVEL), *new_build = build_of(NEXT_LEVEL);
     form_with_build(lab, old_build);
     ks_close(&lab->ks[2]);
     upgrade(&lab->ks[1], new_build);
@@ -187,49 +198,18 @@ static void the_level_waits_for_a_server_that_is_down(void **state)
         set_group(leader, &busy);
         leader = wait_for_leader(lab);
     }
-    assert_int_equal(cluster_state(lab->ks[0].cluster)->level, 1);
+    assert_int_equal(cluster_state(lab->ks[0].cluster)->level, OWN_LEVEL);
     lab->ks[2].build = new_build;
     ks_start(&lab->ks[2]);
-    wait_until(lab, all_at_level(lab, 2));
-}
-
-/* At level 1, a server records its certificate only after it has started to use it. The level can rise in
- * between, and the server must still be able to reconnect. */
-static void a_certificate_that_was_unrecorded_when_the_level_rose_is_accepted(void **state)
-{
-    struct lab *lab = *state;
-    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
-    form_with_build(lab, old_build);
-    wait_until(lab, lab->ks[2].ready && row_of(&lab->ks[0], &lab->ks[2])->cert.not_after_s != 0);
-    struct services *services = lab->ks[2].cluster->services;
-    struct node_cert first = services->cert.presented;
-    services->renewal.proposed = true; /* This keeps it from recording the new certificate. */
-    assert_ok(cluster_cert_renew(lab->ks[2].cluster, NULL));
-    wait_until(lab,
-               memcmp(services->cert.presented.fingerprint, first.fingerprint, NODE_FINGERPRINT_LEN) != 0);
-    upgrade(&lab->ks[1], new_build);
-    upgrade(&lab->ks[0], new_build);
-    ks_close(&lab->ks[2]);
-    lab->ks[2].build = new_build;
-    ks_start(&lab->ks[2]);
-    services = lab->ks[2].cluster->services;
-    services->renewal.proposed = true;
-    services->renewal.retry_ms = UINT64_MAX; /* It must not request another one either. */
-    wait_until(lab, all_at_level(lab, 2));
-    ks_isolate(&lab->ks[2]);
-    services->renewal.proposed = false;
-    ks_reconnect(&lab->ks[2]);
-    wait_until(lab, lab->ks[2].ready && states_agree(lab));
-    wait_until(lab, memcmp(row_of(&lab->ks[0], &lab->ks[2])->cert.fingerprint,
-                           services->cert.presented.fingerprint, NODE_FINGERPRINT_LEN) == 0);
+    wait_until(lab, all_at_level(lab, NEXT_LEVEL));
 }
 
 static void a_build_below_the_level_does_not_start(void **state)
 {
     struct lab *lab = *state;
-    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
+    const struct level_build *old_build = build_of(OWN_LEVEL), *new_build = build_of(NEXT_LEVEL);
     form_with_build(lab, new_build);
-    wait_until(lab, all_at_level(lab, 2));
+    wait_until(lab, all_at_level(lab, NEXT_LEVEL));
     ks_close(&lab->ks[2]);
     lab->ks[2].build = old_build;
     uint64_t logged = event_count(EV_BUILD_TOO_OLD);
@@ -245,8 +225,8 @@ static void a_build_below_the_level_does_not_start(void **state)
 static void a_server_below_the_new_level_stops_and_logs_the_reason(void **state)
 {
     struct lab *lab = *state;
-    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
-    struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
+    const struct level_build *old_build = build_of(OWN_LEVEL), *new_build = build_of(NEXT_LEVEL);
+    struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = NEXT_LEVEL};
     struct cmd_cluster_level_set *set = &command.u.cluster_level_set;
     form_with_build(lab, old_build);
     upgrade(&lab->ks[1], new_build);
@@ -260,18 +240,18 @@ static void a_server_below_the_new_level_stops_and_logs_the_reason(void **state)
     assert_int_equal(event_count(EV_BUILD_TOO_OLD), logged + 1);
     assert_int_equal(event_count(EV_STORAGE_FAILED), failed);
     upgrade(&lab->ks[2], new_build);
-    wait_until(lab, all_at_level(lab, 2) && states_agree(lab));
+    wait_until(lab, all_at_level(lab, NEXT_LEVEL) && states_agree(lab));
     retry_until_ok(&lab->ks[0], set_priority(&lab->ks[0], &lab->ks[0], &completion));
 }
 
 static void a_build_below_the_level_cannot_join(void **state)
 {
     struct lab *lab = *state;
-    const struct level_build *old_build = build_of(1), *new_build = build_of(2);
+    const struct level_build *old_build = build_of(OWN_LEVEL), *new_build = build_of(NEXT_LEVEL);
     struct cluster_status status;
     lab->ks[0].build = new_build;
     ks_create_cluster(&lab->ks[0]);
-    wait_until(lab, cluster_state(lab->ks[0].cluster)->level == 2);
+    wait_until(lab, cluster_state(lab->ks[0].cluster)->level == NEXT_LEVEL);
     make_token(&lab->ks[0], lab->ks[1].token);
     lab->ks[1].build = old_build;
     assert_err(ks_open(&lab->ks[1], &lab->ks[0], lab->ks[1].token), E_OLD_BUILD);
@@ -281,18 +261,18 @@ static void a_build_below_the_level_cannot_join(void **state)
     lab->ks[1].build = new_build; /* The token is still valid. */
     assert_ok(ks_open(&lab->ks[1], &lab->ks[0], lab->ks[1].token));
     wait_until(lab, lab->ks[1].ready);
-    assert_int_equal(cluster_state(lab->ks[1].cluster)->level, 2);
+    assert_int_equal(cluster_state(lab->ks[1].cluster)->level, NEXT_LEVEL);
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         LAB_TEST(each_server_reports_the_level_of_its_build),
-        LAB_TEST(a_heartbeat_without_a_level_means_level_1),
+        LAB_TEST(a_heartbeat_of_an_old_version_is_ignored_and_logged_once),
+        LAB_TEST(a_build_below_the_service_level_is_ignored_and_logged),
         LAB_TEST(a_heartbeat_of_a_later_version_is_accepted),
         LAB_TEST(the_level_rises_when_the_last_server_is_upgraded),
         LAB_TEST(the_level_waits_for_a_server_that_is_down),
-        LAB_TEST(a_certificate_that_was_unrecorded_when_the_level_rose_is_accepted),
         LAB_TEST(a_build_below_the_level_does_not_start),
         LAB_TEST(a_server_below_the_new_level_stops_and_logs_the_reason),
         LAB_TEST(a_build_below_the_level_cannot_join),

@@ -1,18 +1,11 @@
 /* apply_rekey_test.c - committing a rekey, and counting its acknowledgements. */
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
-/* Returns the command that the primary would build now, for the test to corrupt. */
+/* Returns the command that a level 1 primary built, for the test to corrupt. */
 static struct command build_command(struct ks *ks, enum rekey_kind kind)
 {
-    static const uint8_t push[] = "sealed";
-    struct rekey_due due = {.group_id = 1, .kind = kind};
-    struct rekey_draft *draft;
     struct command c;
-    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
-    rekey_draft_command(draft, ks->now_ms, &c);
-    if (kind != REKEY_INITIAL)
-        c.u.rekey.push = (struct bytes){push, sizeof(push)};
-    rekey_draft_free(draft);
+    level1_command(ks, 1, kind, false, false, &c);
     return c;
 }
 
@@ -46,9 +39,6 @@ static void one_rekey_at_a_time(void **state)
 {
     struct ks *ks = *state;
     assert_ok(rekey(ks, 1, REKEY_TEK));
-    struct rekey_due due = {.group_id = 1, .kind = REKEY_TEK};
-    struct rekey_draft *draft;
-    assert_err(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft), E_STALE);
     struct ks_group *group = ks->state.groups[0];
     group->pushing = false; /* the primary's earlier view */
     struct command c = build_command(ks, REKEY_TEK);

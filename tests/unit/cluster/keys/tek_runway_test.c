@@ -1,5 +1,4 @@
 /* tek_runway_test.c - pre-generated TEKs, on both sides of a partition. */
-#include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/tek_runway.h"
 
@@ -38,14 +37,8 @@ static int setup_runway(void **state)
 
 static err_t push_at(struct ks *ks, uint64_t now_ms, enum rekey_kind kind, bool split, struct command *out)
 {
-    static const uint8_t push[] = "sealed";
-    struct rekey_due due = {.group_id = 1, .kind = kind, .level1.split = split};
-    struct rekey_draft *draft;
     ks->now_ms = now_ms;
-    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, now_ms, &draft));
-    rekey_draft_command(draft, now_ms, out);
-    out->u.rekey.push = (struct bytes){push, sizeof(push)};
-    rekey_draft_free(draft);
+    level1_command(ks, 1, kind, false, split, out);
     err_t err = apply(ks, out);
     return err == E_OK ? push_done(ks, 1, blue(ks)->seq, NULL, 0) : err;
 }
@@ -98,14 +91,13 @@ static void a_rekey_on_time_takes_the_first_key_from_its_start(void **state)
 static void a_rekey_rounds_the_lifetime_up_and_a_registration_down(void **state)
 {
     struct ks *ks = *state;
-    struct rekey_due due = {.group_id = 1, .kind = REKEY_TEK};
-    struct rekey_draft *draft;
+    static struct rekey_draft draft;
     struct group_policy policy;
     struct command c;
     uint64_t now_ms = start_ms + STEP_MS + 57;
-    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, now_ms, &draft));
-    assert_int_equal(draft->policy.teks[0].lifetime_s, LIFE_S);
-    rekey_draft_free(draft);
+    const struct draft_input in = {&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, now_ms};
+    assert_ok(rekey_draft_add_committed_tek(&draft, &in, &blue(ks)->runway[0], start_ms + STEP_MS));
+    assert_int_equal(draft.policy.teks[0].lifetime_s, LIFE_S);
     assert_ok(push_at(ks, now_ms, REKEY_TEK, false, &c));
     download(ks, group_of(ks, 1), CONTACT_WHOLE, now_ms, &policy);
     assert_int_equal(policy.tek_count, 2);
@@ -155,23 +147,6 @@ static void only_the_minority_distributes_runway_keys(void **state)
     download(ks, group_of(ks, 1), CONTACT_SPLIT, start_ms + STEP_MS + 5000, &p);
     assert_int_equal(p.tek_count, 1);
     group_policy_close(&p);
-}
-
-/* Members on the other side have until then to fetch it. */
-static void in_a_partition_a_tek_is_activated_just_before_the_old_one_expires(void **state)
-{
-    struct ks *ks = *state;
-    struct group_policy p;
-    uint64_t now_ms = start_ms + STEP_MS + 20000;
-    download(ks, group_of(ks, 1), CONTACT_MINORITY, now_ms, &p);
-    assert_int_equal(p.activation_s, LEAD_S - 20 - LATE_MARGIN_MAX_S);
-    assert_true(p.deactivation_s >= p.activation_s);
-    group_policy_close(&p);
-    const struct group_config *config = &blue(ks)->config;
-    assert_int_equal(level1_activation_s(config, now_ms + 60000, now_ms, false), config->activation_s);
-    assert_int_equal(level1_activation_s(config, now_ms + 60000, now_ms, true), 50);
-    assert_int_equal(level1_activation_s(config, now_ms + 11000, now_ms, true), config->activation_s);
-    assert_int_equal(level1_activation_s(config, 0, now_ms, true), config->activation_s);
 }
 
 static void an_early_rekey_moves_the_schedule_except_in_a_partition(void **state)
@@ -290,14 +265,9 @@ static void a_rekey_with_another_key_under_a_spi_of_the_runway_is_refused(void *
 {
     struct ks *ks = *state;
     struct command c;
-    struct rekey_due due = {.group_id = 1, .kind = REKEY_TEK};
-    struct rekey_draft *draft;
-    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
-    rekey_draft_command(draft, ks->now_ms, &c);
-    c.u.rekey.push = (struct bytes){(const uint8_t *)"x", 1};
+    level1_command(ks, 1, REKEY_TEK, false, false, &c);
     c.u.rekey.tek.key.data[9] ^= 1;
     assert_err(apply(ks, &c), E_EXISTS);
-    rekey_draft_free(draft);
 }
 
 static err_t served(struct ks *ks, uint8_t n, uint64_t served_ms)
@@ -348,7 +318,6 @@ int main(void)
         WITH_RUNWAY(a_rekey_rounds_the_lifetime_up_and_a_registration_down),
         WITH_RUNWAY(both_sides_of_a_partition_switch_to_the_same_keys),
         WITH_RUNWAY(only_the_minority_distributes_runway_keys),
-        WITH_RUNWAY(in_a_partition_a_tek_is_activated_just_before_the_old_one_expires),
         WITH_RUNWAY(an_early_rekey_moves_the_schedule_except_in_a_partition),
         WITH_RUNWAY(a_key_whose_slot_has_passed_is_skipped),
         WITH_RUNWAY(keys_of_another_policy_are_replaced),

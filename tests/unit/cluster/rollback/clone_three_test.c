@@ -218,38 +218,6 @@ static void a_restarted_server_counts_only_when_it_and_its_peers_have_verified_e
     wait_until(lab, !is_voting(dialler));
 }
 
-static void an_upgrade_waits_for_an_unverified_server(void **state)
-{
-    static struct level_build old_build;
-    struct lab *lab = *state;
-    old_build = level_own;
-    old_build.level = CALLBACK_LEVEL - 1;
-    for (struct ks *ks = lab->ks; ks < lab->ks + SERVERS; ks++)
-        ks->build = &old_build;
-    lab_form_cluster(lab);
-    set_named_group(&lab->ks[0], "zero", 4);
-    struct ks *dialler = with_lowest_id(lab);
-    struct ks *second = &lab->ks[(dialler - lab->ks + 1) % SERVERS],
-              *third = &lab->ks[(dialler - lab->ks + 2) % SERVERS];
-    dialler->build = second->build = third->build = NULL;
-    ks_close(dialler);
-    ks_close(second);
-    ks_close(third);
-    ks_start(dialler);
-    wait_until(lab, dialler->cluster->transport != NULL);
-    ignore_callbacks(dialler);
-    ks_start(second);
-    set_named_group(second, "one", 5); /* This needs the unverified server. */
-    ks_start(third);
-    wait_until(lab, third->ready && reports_unverified(dialler));
-    set_named_group(third, "two", 6);
-    set_named_group(third, "three", 7);
-    assert_int_equal(cluster_state(third->cluster)->level, CALLBACK_LEVEL - 1);
-
-    dialler->cluster->transport->hub->handler.on_called_back = location_on_called_back;
-    wait_until(lab, cluster_state(third->cluster)->level >= CALLBACK_LEVEL);
-}
-
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -257,7 +225,6 @@ int main(int argc, char **argv)
         LAB_TEST(a_clone_behind_nat_neither_elects_nor_sustains_a_leader),
         LAB_TEST(an_unverified_leader_reports_it_and_keeps_the_quorum),
         LAB_TEST(a_restarted_server_counts_only_when_it_and_its_peers_have_verified_each_other),
-        LAB_TEST(an_upgrade_waits_for_an_unverified_server),
     };
     return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

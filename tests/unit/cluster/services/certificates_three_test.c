@@ -11,6 +11,7 @@
 #include "cluster/certs/node_key.h"
 #include "cluster/raft/first_word.h"
 #include "cluster/state/ks_ca.h"
+#include "tests/unit/cluster/certs/plain_key.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static const struct node_cert *cert_of(const struct ks *observer, const struct ks *subject)
@@ -257,31 +258,26 @@ static void a_copied_data_directory_without_its_node_key_gets_no_data_key(void *
     wait_until(lab, lab->ks[1].ready && states_agree(lab));
 }
 
-/* The key stays unencrypted while a downgrade is possible. Replacing it then makes old copies useless. */
-static void an_unencrypted_key_is_replaced_when_the_level_rises(void **state)
+/* The first release stored the key unencrypted. Replacing it makes old copies useless. */
+static void an_unencrypted_key_is_replaced(void **state)
 {
     struct lab *lab = *state;
-    struct level_build old = level_own;
-    old.level = 1;
-    for (size_t i = 0; i < SERVERS; i++)
-        lab->ks[i].build = &old;
-    lab_form_cluster(lab);
     char copy[sizeof(lab->ks[1].dir)], original[sizeof(lab->ks[1].dir)];
-    wait_until(lab, has_plain_key(&lab->ks[0]) && has_plain_key(&lab->ks[1]) && has_plain_key(&lab->ks[2]));
+    struct cert *cert;
+    struct cert_key *key;
+    lab_form_cluster(lab);
+    wait_until(lab, all_renewals_complete(lab) && states_agree(lab));
+    struct node_cert first = *cert_of(&lab->ks[0], &lab->ks[1]);
+    assert_ok(own_cert_load(lab->ks[1].cluster, &cert, &key));
+    ks_close(&lab->ks[1]);
+    store_plain_key(key, lab->ks[1].dir, OWN_KEY_FILE);
+    cert_key_free(key);
+    cert_free(cert);
     snprintf(copy, sizeof(copy), "%s/copy", lab->dir);
     test_snapshot_tree(lab->ks[1].dir, copy);
-    struct node_cert first = *cert_of(&lab->ks[0], &lab->ks[1]);
-    for (size_t i = 0; i < SERVERS; i++) {
-        ks_close(&lab->ks[i]);
-        lab->ks[i].build = NULL;
-        assert_true(has_plain_key(&lab->ks[i]));
-        ks_start(&lab->ks[i]);
-        wait_until(lab, lab->ks[i].ready);
-    }
-    wait_until(lab,
-               !has_plain_key(&lab->ks[0]) && !has_plain_key(&lab->ks[1]) && !has_plain_key(&lab->ks[2]));
-    wait_until(lab,
-               is_renewed(&lab->ks[0], &lab->ks[1], &first) && is_renewed(&lab->ks[2], &lab->ks[1], &first));
+    ks_start(&lab->ks[1]);
+    wait_until(lab, !has_plain_key(&lab->ks[1]) && is_renewed(&lab->ks[0], &lab->ks[1], &first) &&
+                        is_renewed(&lab->ks[2], &lab->ks[1], &first));
     ks_close(&lab->ks[1]);
     switch_to_copy(&lab->ks[1], original);
     assert_refused(lab, &lab->ks[1]);
@@ -319,7 +315,7 @@ static void forge_certificate(const struct ks *forger, const struct ks *subject)
     assert_ok(cert_request_make(key, &name, csr, &len));
     assert_ok(cert_issue(ca_key, ca, (struct bytes){csr, len}, &name, &rng_system,
                          clock_wall_ms(&clock_system) / 1000, 30, &cert));
-    assert_ok(cert_key_store(key, &disk_real, subject->dir, "cluster.key"));
+    store_plain_key(key, subject->dir, "cluster.key");
     assert_ok(cert_store(cert, &disk_real, subject->dir, "cluster.crt"));
     cert_key_free(key);
     cert_key_free(ca_key);
@@ -380,7 +376,7 @@ int main(int argc, char **argv)
         LAB_TEST(a_certificate_is_renewed_after_two_thirds_of_its_lifetime),
         LAB_TEST(a_removed_server_is_disconnected_at_once_and_permanently),
         LAB_TEST(a_copied_data_directory_without_its_node_key_gets_no_data_key),
-        LAB_TEST(an_unencrypted_key_is_replaced_when_the_level_rises),
+        LAB_TEST(an_unencrypted_key_is_replaced),
         LAB_TEST(the_ca_key_cannot_impersonate_another_server),
         LAB_TEST(a_forged_certificate_is_refused_once_the_quorum_returns),
     };

@@ -32,7 +32,7 @@ static struct trio *trio;
 static struct cluster leader;
 static struct observed {
     err_t result; /* of the operator's request; E_AGAIN while there is none */
-    unsigned proposals, forwarded, messages;
+    unsigned proposals, messages;
     uint8_t refusal;      /* in the last message */
     cluster_done_fn done; /* of the last proposal */
 } seen;
@@ -40,7 +40,6 @@ static struct observed {
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 __typeof__(raft_update_process) __wrap_raft_update_process;
 __typeof__(proposals_queue) __wrap_proposals_queue;
-__typeof__(proposals_queue_forwarded) __wrap_proposals_queue_forwarded;
 __typeof__(proposals_flush) __wrap_proposals_flush;
 __typeof__(raft_transport_send) __wrap_raft_transport_send;
 
@@ -60,17 +59,6 @@ err_t __wrap_proposals_queue(struct cluster *c, const struct command *command, c
     seen.proposals++;
     seen.done = done;
     return E_OK;
-}
-
-err_t __wrap_proposals_queue_forwarded(struct cluster *c, UNUSED const uint8_t *origin,
-                                       UNUSED uint64_t request, struct bytes encoded, cluster_done_fn done,
-                                       void *context)
-{
-    struct command command;
-    struct reader r = reader_over(encoded);
-    assert_ok(command_decode(&r, &command));
-    seen.forwarded++;
-    return __wrap_proposals_queue(c, &command, done, context);
 }
 
 void __wrap_proposals_flush(UNUSED struct cluster *c)
@@ -464,29 +452,33 @@ static void a_follower_accepts_only_the_leaders_refusal_of_its_request(UNUSED vo
     assert_err(seen.result, E_NO_QUORUM);
 }
 
-static void a_forwarded_removal_is_queued_and_cannot_be_undone(UNUSED void **state)
+static void a_forwarded_command_neither_removes_a_server_nor_restores_its_row(UNUSED void **state)
 {
-    struct command removal = {.type = CMD_NODE_REMOVE}, set = {.type = CMD_NODE_SET};
+    const struct command set = {.type = CMD_NODE_SET};
     open_healthy_cluster(3);
-    memcpy(removal.u.node_remove.id, id_of(2), NODE_ID_LEN);
-    struct command other = removal;
-    other.type = CMD_NODE_PRIORITY;
-    assert_false(membership_intercept(&leader, id_of(1), 1, &other));
-    assert_false(membership_intercept(&leader, id_of(2), 1, &set));
-    assert_true(membership_intercept(&leader, id_of(1), 2, &removal));
-    assert_true(membership_intercept(&leader, id_of(2), 2, &set));
-    assert_false(membership_intercept(&leader, id_of(1), 3, &set));
-    for (unsigned proposals = 1; proposals <= 2; proposals++) {
-        run();
-        assert_int_equal(seen.proposals, proposals);
-        assert_int_equal(seen.forwarded, 1); /* Command 3 overtakes it, so the leader proposes it again. */
-        seen.done(&leader, &(struct apply_result){.err = proposals == 1 ? E_REPLAY : E_OK});
-    }
-    assert_false(membership_intercept(&leader, id_of(2), 3, &set));
+    assert_true(membership_intercept(&leader, id_of(1), &(struct command){.type = CMD_NODE_REMOVE}));
+    assert_false(membership_intercept(&leader, id_of(1), &(struct command){.type = CMD_NODE_PRIORITY}));
+    assert_false(membership_intercept(&leader, id_of(2), &set));
+    assert_ok(membership_submit_removal(&leader, id_of(2), 1));
+    assert_true(membership_intercept(&leader, id_of(2), &set));
+    assert_false(membership_intercept(&leader, id_of(1), &set));
+    run();
+    seen.done(&leader, &(struct apply_result){});
+    assert_false(membership_intercept(&leader, id_of(2), &set));
     set_health(2, DOWN);
-    assert_true(membership_intercept(&leader, id_of(2), 4, &set));
+    assert_true(membership_intercept(&leader, id_of(2), &set));
     leader.term_start_index = leader.applied_index + 1; /* The log may hold a removal of an earlier term. */
-    assert_true(membership_intercept(&leader, id_of(1), 4, &set));
+    assert_true(membership_intercept(&leader, id_of(1), &set));
+}
+
+/* Release 0.1.0 removed the row first, and may have been stopped before the second step. */
+static void a_server_without_a_row_is_dropped_from_raft(UNUSED void **state)
+{
+    open_healthy_cluster(SERVERS);
+    leader.state.node_count--;
+    run();
+    assert_int_equal(member_of(SERVERS - 1), MEMBER_NONE);
+    assert_int_equal(member_of(SERVERS - 2), MEMBER_VOTER);
 }
 
 static void a_leader_that_cannot_append_the_probe_stops(UNUSED void **state)
@@ -523,7 +515,8 @@ int main(void)
         TEST(impossible_requests_are_refused_at_once),
         TEST(each_valid_request_is_answered_once),
         TEST(a_follower_accepts_only_the_leaders_refusal_of_its_request),
-        TEST(a_forwarded_removal_is_queued_and_cannot_be_undone),
+        TEST(a_forwarded_command_neither_removes_a_server_nor_restores_its_row),
+        TEST(a_server_without_a_row_is_dropped_from_raft),
         TEST(a_leader_that_cannot_append_the_probe_stops),
         TEST(a_leader_whose_disk_has_stalled_does_not_count_itself),
     };

@@ -1,4 +1,4 @@
-/* Membership changes keep the quorum, even if they overlap, are interrupted or involve older releases.
+/* Membership changes keep the quorum, even if they overlap or are interrupted.
  *
  * A server's row is its entry in the replicated node table, which is separate from Raft's list of voters.
  *
@@ -121,23 +121,6 @@ static void the_next_leader_restores_a_server_whose_removal_was_interrupted(void
     assert_commits(&lab->ks[0], 3);
 }
 
-/* Builds below MEMBERSHIP_LEVEL forward CMD_NODE_REMOVE instead of asking the leader. */
-static void forwarded_removals_are_checked_like_requested_ones(void **state)
-{
-    struct lab *lab = *state;
-    struct completion first = {0};
-    struct completion second = {0};
-    form_settled(lab);
-    struct command command = removal_command(&lab->ks[2]);
-    assert_ok(cluster_propose(lab->ks[1].cluster, &command, on_completion, &first));
-    await_completion(lab, &first);
-    assert_ok(first.err);
-    command = removal_command(&lab->ks[1]);
-    assert_ok(cluster_propose(lab->ks[1].cluster, &command, on_completion, &second));
-    assert_commits(&lab->ks[0], 1);
-    ks_close(&lab->ks[1]);
-}
-
 static void apply_refuses_to_remove_a_voter(void **state)
 {
     struct lab *lab = *state;
@@ -149,55 +132,6 @@ static void apply_refuses_to_remove_a_voter(void **state)
     assert_err(completion.err, E_STATE);
     assert_commits(&lab->ks[0], 3);
     wait_until(lab, states_agree(lab));
-}
-
-static const struct level_build *older_build(void)
-{
-    static struct level_build older;
-    older = level_own;
-    older.level = MEMBERSHIP_LEVEL - 1;
-    return &older;
-}
-
-static void form_with_older_leader(struct lab *lab)
-{
-    lab->ks[0].build = older_build();
-    form_settled(lab);
-}
-
-static void an_older_leader_hands_over_before_a_removal(void **state)
-{
-    struct lab *lab = *state;
-    struct completion completion = {0};
-    form_with_older_leader(lab);
-    request_removal(&lab->ks[1], &lab->ks[2], &completion);
-    await_completion(lab, &completion);
-    assert_ok(completion.err);
-    assert_ptr_equal(leader_of(lab), &lab->ks[1]);
-    assert_commits(&lab->ks[0], 2);
-}
-
-static void an_older_leader_gets_the_command_if_no_newer_server_can_lead(void **state)
-{
-    struct lab *lab = *state;
-    struct completion completion = {0};
-    lab->ks[1].build = older_build();
-    form_with_older_leader(lab);
-    request_removal(&lab->ks[1], &lab->ks[2], &completion);
-    await_completion(lab, &completion);
-    assert_ok(completion.err);
-    assert_commits(&lab->ks[0], 2);
-}
-
-static void a_voter_whose_row_an_older_leader_removed_is_dropped(void **state)
-{
-    struct lab *lab = *state;
-    form_with_older_leader(lab);
-    wait_for_priorities(lab); /* With an older leader, a priority that is in flight would restore the row. */
-    struct command command = removal_command(&lab->ks[2]);
-    retry_until_ok(&lab->ks[0], cluster_propose(lab->ks[0].cluster, &command, on_completion, &completion));
-    assert_false(voters_have_rows(&lab->ks[0]));
-    assert_commits(&lab->ks[0], 2);
 }
 
 static void a_server_that_has_missed_a_join_follows_the_new_server(void **state)
@@ -257,11 +191,7 @@ int main(int argc, char **argv)
         LAB_TEST(two_servers_that_remove_themselves_learn_the_outcome),
         LAB_TEST(a_removal_that_depends_on_a_server_that_has_just_failed_is_refused),
         LAB_TEST(the_next_leader_restores_a_server_whose_removal_was_interrupted),
-        LAB_TEST(forwarded_removals_are_checked_like_requested_ones),
         LAB_TEST(apply_refuses_to_remove_a_voter),
-        LAB_TEST(an_older_leader_hands_over_before_a_removal),
-        LAB_TEST(an_older_leader_gets_the_command_if_no_newer_server_can_lead),
-        LAB_TEST(a_voter_whose_row_an_older_leader_removed_is_dropped),
         LAB_TEST(a_server_that_has_missed_a_join_follows_the_new_server),
         LAB_TEST(an_interrupted_join_resumes_with_the_same_token),
     };

@@ -69,26 +69,11 @@ static void a_message_adds_the_node_id_only_to_a_shared_address(void **state)
     assert_string_equal(ks_state_node_text(replicated, id, &unique, text), "192.0.2.1");
 }
 
-static void the_heartbeat_of_an_older_release_has_no_verdict(void **state)
-{
-    struct lab *lab = *state;
-    /* The fields are the version, the flags, three log indexes and a state hash. */
-    uint8_t heartbeat[2 + 8 + 8 + 8 + 32] = {1}; /* version 1, which has no verdict */
-    lab_form_cluster(lab);
-    struct cluster *c = lab->ks[0].cluster;
-    const uint8_t *id = cluster_node_id(lab->ks[2].cluster);
-    wait_until(lab, cluster_peer_verdict(c, id) != NULL && cluster_peer_verdict(c, id)->verdict.ready);
-    assert_int_equal(cluster_peer_verdict(c, id)->source, VERDICT_RECEIVED);
-    heartbeat_on_message(c, peers_find(c, id), BYTES_OF(heartbeat));
-    assert_int_equal(cluster_peer_verdict(c, id)->source, VERDICT_UNSUPPORTED);
-}
-
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         LAB_TEST(names_are_unique_and_known_for_a_server_that_is_down),
         LAB_TEST(a_message_adds_the_node_id_only_to_a_shared_address),
-        LAB_TEST(the_heartbeat_of_an_older_release_has_no_verdict),
     };
     return lab_parse_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

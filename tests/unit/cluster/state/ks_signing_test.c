@@ -112,13 +112,8 @@ static void a_deleted_group_no_longer_needs_the_previous_key(void **state)
 static void a_kek_generated_before_a_rotation_is_stale(void **state)
 {
     struct ks *ks = *state;
-    struct rekey_due due = {.group_id = 1, .kind = REKEY_KEK};
-    struct rekey_draft *draft;
     struct command c;
-    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
-    rekey_draft_command(draft, ks->now_ms, &c);
-    c.u.rekey.push = bytes_of_text("sealed");
-    rekey_draft_free(draft);
+    level1_command(ks, 1, REKEY_KEK, false, false, &c);
     assert_ok(rotate(ks, 3));
     assert_err(apply(ks, &c), E_STALE);
     assert_int_equal(group_of(ks, 1)->record.kek.signing_version, 2);

@@ -343,15 +343,11 @@ static void a_flapping_site_is_reported_once_a_minute(void **state)
     assert_int_equal(report(&a).site.omitted, a.site.omitted);
 }
 
-static void a_plan_outlasts_a_lost_quorum_but_not_an_older_cluster(void **state)
+static void a_plan_outlasts_a_lost_quorum(void **state)
 {
     (void)state;
-    for (int i = 0; i < GM_PATHS_PLANLESS_MAX; i++) {
-        gm_paths_on_answer(&a.paths, &(struct report_answer){.no_quorum = true});
-        gm_paths_on_answer(&b.paths, &(struct report_answer){0});
-    }
+    gm_paths_on_answer(&a.paths, &(struct report_answer){.no_quorum = true});
     assert_int_equal(report(&a).paths.count, 1);
-    assert_int_equal(gm_paths_wake_ms(&b.paths), TIME_NEVER);
 }
 
 /* Assumes that the site receives as much as it sends. */
@@ -399,7 +395,7 @@ int main(void)
         cmocka_unit_test_setup(a_check_counts_only_the_router_that_the_query_names, setup),
         cmocka_unit_test_setup(the_routers_of_a_site_are_heard_separately, setup),
         cmocka_unit_test_setup(a_flapping_site_is_reported_once_a_minute, setup),
-        cmocka_unit_test_setup(a_plan_outlasts_a_lost_quorum_but_not_an_older_cluster, setup),
+        cmocka_unit_test_setup(a_plan_outlasts_a_lost_quorum, setup),
         cmocka_unit_test_setup(a_site_spends_at_most_500_mb_a_month, setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

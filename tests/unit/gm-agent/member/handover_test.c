@@ -149,8 +149,7 @@ static void visit_keys(struct gm_keys *keys, bool largest)
 {
     visit_address(&keys->registered_with.addr, seeded_below(2));
     ANY(keys->registered_with.port);
-    FLAG(keys->server_checks_policy);
-    FLAG(keys->server_lists_teks);
+    FLAG(keys->server_is_quorate);
     ANY(keys->seq);
     FIELD(keys->sid_bits, seeded_below(33));
     COUNT(keys->sid_count, POLICY_SID_MAX);

@@ -76,27 +76,32 @@ static void a_member_gets_its_key_group_and_servers(void **state)
     enrol_grant_close(&got);
 }
 
-static void names_ports_and_the_acl_go_only_to_members_that_ask_for_them(void **state)
+static void a_member_gets_the_names_and_ports_of_servers_and_the_acl(void **state)
 {
     struct scene *s = *state;
     struct enrol_grant got;
     err_t reason;
     s->grant.endpoints[1] = (struct host_port){"ks2.example.net", 849};
     s->grant.acl_len = ENROL_ACL_MAX;
-    for (int old = 0; old < 2; old++) {
-        assert_ok(enrol_answer_make(&s->request, &s->key, &s->grant, s->answer, &s->answer_len));
-        assert_ok(enrol_answer_open(&got, &s->token, s->dh, asked_of(s), answer_of(s), &reason));
-        assert_string_equal(got.endpoints[0].host, "");
-        assert_string_equal(got.endpoints[1].host, old ? "" : "ks2.example.net");
-        assert_int_equal(got.endpoints[1].port, old ? 0 : 849);
-        assert_int_equal(got.acl_len, old ? 0 : ENROL_ACL_MAX);
-        enrol_grant_close(&got);
-        s->request.wants_endpoints = s->request.wants_acl = false;
-    }
-    s->request.wants_endpoints = true;
+    assert_ok(enrol_answer_make(&s->request, &s->key, &s->grant, s->answer, &s->answer_len));
+    assert_ok(enrol_answer_open(&got, &s->token, s->dh, asked_of(s), answer_of(s), &reason));
+    assert_string_equal(got.endpoints[0].host, "");
+    assert_string_equal(got.endpoints[1].host, "ks2.example.net");
+    assert_int_equal(got.endpoints[1].port, 849);
+    assert_int_equal(got.acl_len, ENROL_ACL_MAX);
+    enrol_grant_close(&got);
     s->grant.endpoints[1] = (struct host_port){"a\"); b = (\"c", 848};
     assert_ok(enrol_answer_make(&s->request, &s->key, &s->grant, s->answer, &s->answer_len));
     assert_int_not_equal(enrol_answer_open(&got, &s->token, s->dh, asked_of(s), answer_of(s), &reason), E_OK);
+}
+
+static void the_request_of_an_agent_before_0_5_0_is_refused(void **state)
+{
+    struct scene *s = *state;
+    uint8_t *marker = memmem(s->asked, s->asked_len, "+acl", 4);
+    assert_non_null(marker);
+    memset(marker, 0x55, 4); /* Such an agent has random bytes here. */
+    assert_err(enrol_request_decode(&s->request, asked_of(s)), E_OLD_BUILD);
 }
 
 static void the_key_is_not_in_the_answer_in_clear(void **state)
@@ -215,7 +220,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         READY(a_member_gets_its_key_group_and_servers),
-        READY(names_ports_and_the_acl_go_only_to_members_that_ask_for_them),
+        READY(a_member_gets_the_names_and_ports_of_servers_and_the_acl),
+        READY(the_request_of_an_agent_before_0_5_0_is_refused),
         READY(the_key_is_not_in_the_answer_in_clear),
         READY(another_dh_key_opens_nothing_even_with_the_token),
         READY(another_token_neither_asks_nor_answers),

@@ -90,7 +90,7 @@ static void changes_of_primary_do_not_extend_the_deadline(void **state)
     enum { CHANGES = 3, TERM_MS = 17000 };
     struct network *n = network_open(CLUSTER_LEVEL);
     n->sites[3].offline = true;
-    assert_ok(core_rekey(n->rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(n->rig));
     run(n, 1000);
     assert_true(rig_g1(n->rig)->pushing);
     remove_site(n, 0);
@@ -123,18 +123,16 @@ static void an_offline_member_delays_only_the_first_reset(void **state)
     network_close(n);
 }
 
-static void the_timers_keep_the_deadline_at_every_level(void **state)
+static void the_timers_keep_the_deadline(void **state)
 {
     (void)state;
-    for (uint32_t level = CONFIRMED_RESET_LEVEL - 1; level <= CONFIRMED_RESET_LEVEL; level++) {
-        struct network *n = network_open(level);
-        n->sites[3].offline = true;
-        remove_site(n, 0);
-        uint64_t deadline_ms = progress(n).deadline_ms;
-        assert_in_range(await_cut_off(n, 0), 1000 * KEYS_RESET_S, DEADLINE_MS);
-        assert_true(rig_wall(n->rig) <= deadline_ms + 1000);
-        network_close(n);
-    }
+    struct network *n = network_open(CLUSTER_LEVEL);
+    n->sites[3].offline = true;
+    remove_site(n, 0);
+    uint64_t deadline_ms = progress(n).deadline_ms;
+    assert_in_range(await_cut_off(n, 0), 1000 * KEYS_RESET_S, DEADLINE_MS);
+    assert_true(rig_wall(n->rig) <= deadline_ms + 1000);
+    network_close(n);
 }
 
 /* Without a GAP payload, agents must neither switch during the retransmissions nor keep a deleted TEK for longer. */
@@ -153,7 +151,7 @@ static void a_dialect_changes_neither_traffic_nor_the_deadline(void **state)
     run(n, 40000);
     assert_int_equal(n->sites[1].agent.keys.teks.count, 2);
     assert_int_equal(n->sites[1].agent.stats.refused, 0);
-    assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(rig));
     run(n, 1000);
     const struct timeline t = timeline_at(rig_g1(rig), rig_wall(rig));
     run(n, t.teks[t.count - 1].adopted_ms - rig_wall(rig));
@@ -463,7 +461,7 @@ int main(void)
         cmocka_unit_test(a_restarted_server_continues_from_the_committed_step),
         cmocka_unit_test(changes_of_primary_do_not_extend_the_deadline),
         cmocka_unit_test(an_offline_member_delays_only_the_first_reset),
-        cmocka_unit_test(the_timers_keep_the_deadline_at_every_level),
+        cmocka_unit_test(the_timers_keep_the_deadline),
         cmocka_unit_test(a_dialect_changes_neither_traffic_nor_the_deadline),
         cmocka_unit_test(a_member_that_missed_the_deletion_catches_up),
         cmocka_unit_test(a_confirmation_needs_the_new_key),

@@ -217,12 +217,13 @@ static void the_upgrade_enforces_an_earlier_removal_from_a_renumbered_group(void
 {
     (void)state;
     for (unsigned is_holder = 0; is_holder < 2; is_holder++) {
-        struct network *n = network_start(network_new(DELETED_RESET_LEVEL - 1));
+        struct network *n = network_start(network_new(CLUSTER_LEVEL));
         lose_track_of_holders(n->rig);
         delete_group(n->rig, RENUMBER);
         n->sites[0].offline = true;
+        ks_state_set_level(&n->rig->state, DELETED_RESET_LEVEL - 1);
         bar(n->rig, is_holder ? n->sites[0].config.local.addr : addr_v4(10, 1, 14, 100));
-        rig_upgrade(n->rig, DELETED_RESET_LEVEL);
+        rig_upgrade(n->rig, CLUSTER_LEVEL);
         pass_deadline(n);
         assert_int_equal(shares_a_key(n, &n->sites[0]), !is_holder);
         network_close(n);
@@ -286,34 +287,6 @@ static void assert_expires_at(struct rig *rig, uint64_t end_ms)
     assert_int_equal(assert_deleted_state(rig, "expiring"), end_ms);
     pass_until(rig, end_ms);
     assert_deleted_state(rig, "done");
-}
-
-static void keys_are_expiring_at_a_level_without_the_reset(void **state)
-{
-    (void)state;
-    for (unsigned removes_first = 0; removes_first < 2; removes_first++) {
-        struct network *n = network_new(DELETED_RESET_LEVEL - 1);
-        n->sites[0].config.local.addr = addr_v4(10, 1, 13, 2);
-        network_start(n);
-        uint64_t end_ms = last_use_ms(n->rig);
-        n->sites[0].offline = true;
-        if (!removes_first) {
-            delete_group(n->rig, RENUMBER);
-            assert_deleted_state(n->rig, "done");
-        }
-        n->rig->config.psks++;
-        n->rig->config.psk_count--;
-        rig_reload(n->rig);
-        if (removes_first)
-            delete_group(n->rig, RENUMBER);
-        pass_deadline(n);
-        assert_true(shares_a_key(n, &n->sites[0]));
-        pass_until(n->rig, end_ms - 1000);
-        assert_true(assert_deleted_state(n->rig, "expiring") >= end_ms);
-        pass_until(n->rig, end_ms);
-        assert_deleted_state(n->rig, "done");
-        network_close(n);
-    }
 }
 
 static void keys_are_expiring_if_a_router_cannot_verify_the_reset(void **state)
@@ -482,7 +455,6 @@ int main(void)
         cmocka_unit_test(bars_that_return_with_an_undo_are_no_withdrawal),
         cmocka_unit_test(a_new_branch_resets_other_groups_only_if_it_had_a_key),
         cmocka_unit_test(the_upgrade_enforces_an_earlier_removal_from_a_renumbered_group),
-        cmocka_unit_test(keys_are_expiring_at_a_level_without_the_reset),
         cmocka_unit_test(keys_are_expiring_if_a_router_cannot_verify_the_reset),
         cmocka_unit_test(keys_are_expiring_if_they_outlive_the_kek),
         cmocka_unit_test(a_restored_group_is_expiring_until_its_routers_register),

@@ -35,21 +35,17 @@ static void turn(struct rig *rig, bool lose)
 static void every_member_is_counted_once_despite_a_restart_and_a_lost_batch(void **state)
 {
     (void)state;
-    struct rig *rig = rig_ready_at(2);
+    struct rig *rig = rig_ready();
     const struct ks_group *g1 = rig_g1(rig);
     const struct ks_member *member;
-    assert_int_equal(g1->members.max, GROUP_MEMBER_FIRST);
-    assert_int_equal(rig->state.psks.max, PSK_MAX);
-    rig_upgrade(rig, LARGE_GROUP_LEVEL);
     assert_int_equal(rig->state.psks.max, PSK_ROW_MAX);
     for (size_t i = 0; i < MEMBERS; i++)
         register_one(rig, i, 0);
-    assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(rig));
     for (size_t i = 0; i < STEPS_MAX && g1->rekey.silent == 0; i++)
         turn(rig, false);
     assert_int_equal(g1->rekey.acked + g1->rekey.silent, TALLY_BATCH_MEMBERS);
 
-    rig_upgrade(rig, MEMBER_RETRIES_LEVEL);                          /* The first batch had no retries. */
     delivery_driver_stop(group_task_find(rig->core, g1->record.id)); /* A new primary starts over. */
     for (size_t i = 0; i < STEPS_MAX && g1->rekey.silent < TALLY_BATCH_MEMBERS; i++)
         turn(rig, false);
@@ -65,7 +61,7 @@ static void every_member_is_counted_once_despite_a_restart_and_a_lost_batch(void
         assert_int_equal(member->record.acks + member->record.missed, 1);
         retries += member->record.retries;
     }
-    assert_int_equal(retries, (size_t)(MEMBERS - TALLY_BATCH_MEMBERS) * g1->record.config.retransmit_count);
+    assert_int_equal(retries, (size_t)(MEMBERS - ACKED) * g1->record.config.retransmit_count);
     rig_free(rig);
 }
 
@@ -74,7 +70,7 @@ static void an_acknowledgement_counts_for_the_latest_registration_at_its_endpoin
 {
     (void)state;
     enum { ROUTERS = ACKED };
-    struct rig *rig = rig_ready_at(2);
+    struct rig *rig = rig_ready();
     const struct group_record *g1 = &rig_g1(rig)->record;
     for (size_t i = 0; i < ROUTERS; i++)
         register_one(rig, i, 0);
@@ -90,7 +86,7 @@ static void an_acknowledgement_counts_for_the_latest_registration_at_its_endpoin
         }
     }
     assert_int_equal(rig_g1(rig)->members.count, 5 * ROUTERS);
-    assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(rig));
     for (size_t i = 0; i < STEPS_MAX && rig_g1(rig)->rekey.acked == 0; i++)
         turn(rig, false);
     const struct ks_member *member;

@@ -113,7 +113,7 @@ static void a_rekey_is_not_missed_before_its_delivery_time_has_passed(void **sta
     struct rig_member m;
     member_register(rig, &m, 13, 2);
     struct member_report report = report_of(&m);
-    assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(rig));
     rig_settle(rig);
     assert_true(member_get(rig, &m));
     rig->state.groups[0]->record.delivery_kbps = 2;
@@ -253,29 +253,26 @@ static void what_is_new_in_it_is_kept_by_the_cluster(void **state)
 static void a_report_records_the_rekey_that_it_lacks(void **state)
 {
     (void)state;
-    for (uint32_t level = LACKED_REKEY_LEVEL - 1; level <= LACKED_REKEY_LEVEL; level++) {
-        const bool is_mixed = level < LACKED_REKEY_LEVEL;
-        struct rig *rig = rig_ready_at(level);
-        struct rig_member m;
-        member_register(rig, &m, 13, 2);
-        struct member_report report = report_of(&m);
-        assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
-        for (int s = 0; s < 60; s++)
-            rig_pass(rig, 1000);
-        assert_int_equal(rig_g1(rig)->rekey.silent, 1);
-        rig->state.nodes[rig->state.node_count++] = (struct node_record){
-            .address = rig->config.listen.addr, .cluster = {rig->config.listen.addr, 8481}};
-        rig_wire_clear(rig);
-        assert_true(wants_report_soon(rig, &m, &report));
-        assert_int_equal(told_by(rig, &m)->lacked_seq, is_mixed ? 0 : report.seq + 1);
-        assert_int_equal(told_by(rig, &m)->problem, is_mixed ? REPORT_PROBLEM_KEYS : REPORT_PROBLEM_NONE);
-        report.seq++; /* It has the rekey, and only its acknowledgement was lost. */
-        ask(rig, &m, &report);
-        assert_int_equal(told_by(rig, &m)->lacked_seq, 0);
-        assert_string_equal(told_by(rig, &m)->why, "");
-        member_close(&m);
-        rig_free(rig);
-    }
+    struct rig *rig = rig_ready();
+    struct rig_member m;
+    member_register(rig, &m, 13, 2);
+    struct member_report report = report_of(&m);
+    assert_ok(rig_rekey(rig));
+    for (int s = 0; s < 60; s++)
+        rig_pass(rig, 1000);
+    assert_int_equal(rig_g1(rig)->rekey.silent, 1);
+    rig->state.nodes[rig->state.node_count++] =
+        (struct node_record){.address = rig->config.listen.addr, .cluster = {rig->config.listen.addr, 8481}};
+    rig_wire_clear(rig);
+    assert_true(wants_report_soon(rig, &m, &report));
+    assert_int_equal(told_by(rig, &m)->lacked_seq, report.seq + 1);
+    assert_int_equal(told_by(rig, &m)->problem, REPORT_PROBLEM_NONE);
+    report.seq++; /* It has the rekey, and only its acknowledgement was lost. */
+    ask(rig, &m, &report);
+    assert_int_equal(told_by(rig, &m)->lacked_seq, 0);
+    assert_string_equal(told_by(rig, &m)->why, "");
+    member_close(&m);
+    rig_free(rig);
 }
 
 static size_t clocks_off(const struct core *core)
@@ -313,23 +310,6 @@ static void a_wrong_clock_is_told_in_minutes(void **state)
     assert_true(told_by(rig, &m)->clock_known);
     assert_int_equal(told_by(rig, &m)->clock_ahead_s, 0);
     assert_int_equal(clocks_off(rig->core), 0);
-    member_close(&m);
-    rig_free(rig);
-}
-
-static void below_its_level_the_cluster_keeps_none(void **state)
-{
-    (void)state;
-    struct rig *rig = rig_ready_at(1);
-    struct rig_member m;
-    member_register(rig, &m, 13, 2);
-    struct member_report report = report_of(&m);
-    report.datapath = REPORT_DATAPATH_FAILED;
-    events_mark();
-    assert_false(ask(rig, &m, &report).register_again);
-    assert_int_equal(rig->applied[CMD_MEMBER_REPORT], 0);
-    assert_int_equal(events_since(KS_GM_DATAPATH_FAILED), 1);
-    assert_null(told_by(rig, &m));
     member_close(&m);
     rig_free(rig);
 }
@@ -383,7 +363,6 @@ int main(void)
         cmocka_unit_test(what_is_new_in_it_is_kept_by_the_cluster),
         cmocka_unit_test(a_report_records_the_rekey_that_it_lacks),
         cmocka_unit_test(a_wrong_clock_is_told_in_minutes),
-        cmocka_unit_test(below_its_level_the_cluster_keeps_none),
         cmocka_unit_test(what_is_no_report_is_counted_and_not_answered),
         cmocka_unit_test(a_member_that_asks_too_often_is_not_answered_each_time),
     };

@@ -88,9 +88,8 @@ static void a_member_served_during_a_rekey_need_not_acknowledge_it(void **state)
     (void)state;
     struct rig *rig = rig_with_runway();
     struct rig_member m;
-    rig_upgrade(rig, CLUSTER_LEVEL);
     member_register(rig, &m, 13, 2);
-    assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(rig));
     rig_settle(rig);
     assert_true(member_get(rig, &m)); /* lost */
     member_close(&m);
@@ -110,7 +109,6 @@ static void the_level_of_a_served_member_is_recorded(void **state)
     (void)state;
     struct rig *rig = rig_with_runway();
     struct rig_member m;
-    rig_upgrade(rig, CLUSTER_LEVEL);
     cut_off(rig);
     rig_pass(rig, AFTER_MS);
     member_register(rig, &m, 13, 2);
@@ -125,7 +123,6 @@ static void who_was_out_by_then_becomes_no_member_and_it_is_said(void **state)
     (void)state;
     struct rig *rig = rig_with_runway();
     struct rig_member m;
-    rig_upgrade(rig, CLUSTER_LEVEL); /* Level 1 cannot bar members. */
     cut_off(rig);
     rig_pass(rig, AFTER_MS);
     member_register(rig, &m, 13, 2);
@@ -416,10 +413,10 @@ static void a_start_that_finds_the_others_changes_nothing(void **state)
     member_register(rig, &m, 13, 2);
     assert_int_equal(m.pull.policy.tek_count, 2);
     const struct group_record *r = &rig_g1(rig)->record;
-    /* Level 1 delays activation only during a partition; later levels schedule it shortly before the old TEK expires. */
+    /* The activation is scheduled shortly before the old TEK expires. */
     uint64_t scheduled_s =
         (timing_switch_ms(&r->config, tek_end_ms(&r->teks[0])) - rig_wall(rig) + 999) / 1000;
-    assert_int_equal(m.pull.policy.activation_s, rig->state.level == 1 ? r->config.activation_s : scheduled_s);
+    assert_int_equal(m.pull.policy.activation_s, scheduled_s);
     close_all(rig, &m);
 }
 

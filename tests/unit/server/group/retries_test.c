@@ -12,7 +12,7 @@ static void rekey(struct network *n, const unsigned losses[AGENTS], unsigned cop
     const struct ks_group *group = rig_g1(n->rig);
     uint32_t seq = group->record.seq;
     size_t rekey_len[AGENTS] = {0};
-    assert_ok(core_rekey(n->rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(n->rig));
     for (uint64_t passed_ms = 0; group->record.seq == seq || group->pushing; passed_ms += TICK_MS) {
         assert_true(passed_ms < REKEY_MS_MAX);
         rig_pass(n->rig, TICK_MS);
@@ -27,11 +27,11 @@ static void rekey(struct network *n, const unsigned losses[AGENTS], unsigned cop
     }
 }
 
-static void check_retries(bool gikev2, uint32_t level)
+static void check_retries(bool gikev2)
 {
     static const unsigned losses[AGENTS] = {0, 1, 2, UINT8_MAX};
     unsigned copies[AGENTS] = {0};
-    struct network *n = network_new(level);
+    struct network *n = network_new(CLUSTER_LEVEL);
     n->rig->groups[0].protocol = gikev2 ? GROUP_PROTOCOL_GIKEV2 : GROUP_PROTOCOL_GDOI;
     rig_reload(n->rig);
     rig_pass(n->rig, DEADLINE_MS);
@@ -44,7 +44,7 @@ static void check_retries(bool gikev2, uint32_t level)
         bool is_silent = i == AGENTS - 1;
         assert_non_null(member);
         assert_true(is_silent ? copies[i] > 2 : copies[i] == losses[i] + 1);
-        assert_int_equal(member->record.retries, level >= 5 ? copies[i] - 1 : 0);
+        assert_int_equal(member->record.retries, copies[i] - 1);
         assert_int_equal(member->record.rekeys_sent, 1);
         assert_int_equal(member->record.acks, !is_silent);
         assert_int_equal(member->record.missed, is_silent);
@@ -55,20 +55,13 @@ static void check_retries(bool gikev2, uint32_t level)
 static void unicast_retransmissions_are_counted_for_each_member(void **state)
 {
     (void)state;
-    check_retries(false, CLUSTER_LEVEL);
+    check_retries(false);
 }
 
 static void in_band_retransmissions_are_counted_for_each_member(void **state)
 {
     (void)state;
-    check_retries(true, CLUSTER_LEVEL);
-}
-
-static void an_older_cluster_counts_only_acknowledgements(void **state)
-{
-    (void)state;
-    check_retries(false, 4);
-    check_retries(true, 4);
+    check_retries(true);
 }
 
 static void set_ack(struct network *n, enum kek_ack ack)
@@ -126,7 +119,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(unicast_retransmissions_are_counted_for_each_member),
         cmocka_unit_test(in_band_retransmissions_are_counted_for_each_member),
-        cmocka_unit_test(an_older_cluster_counts_only_acknowledgements),
         cmocka_unit_test(a_rekey_that_changes_the_acknowledgement_is_judged_by_the_new_kek),
         cmocka_unit_test(a_third_party_router_inherits_nothing_from_the_agent_that_it_replaces),
     };

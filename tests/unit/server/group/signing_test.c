@@ -89,7 +89,7 @@ static void a_second_change_waits_for_the_first(void **state)
     for (size_t i = 0; i < MEMBERS; i++)
         taken[i] += member_take_pushes(f.rig, &f.m[i], true);
     for (int s = 0; s < 30 && rig_g1(f.rig)->record.kek.signing_version != 3; s++)
-        rig_pass(f.rig, 1000); /* From level 2 on it also waits for the first TEK to be in use. */
+        rig_pass(f.rig, 1000); /* It also waits for the first TEK to be in use. */
     assert_int_equal(rig_g1(f.rig)->record.kek.signing_version, 3);
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(taken[i] + member_take_pushes(f.rig, &f.m[i], true), 2);

@@ -541,23 +541,6 @@ static void a_lead_that_is_not_repaired_is_reported(void **state)
     network_close(n);
 }
 
-static void older_agents_are_made_to_register_or_sent_a_rekey(void **state)
-{
-    (void)state;
-    for (int ahead = 0; ahead < 2; ahead++) {
-        struct network *n = network_open(0);
-        struct rig_member old;
-        member_register(n->rig, &old, 13, 2);
-        struct identity id = identity_from_addr(&old.at.addr);
-        ((struct ks_member *)(uintptr_t)ks_group_member(rig_g1(n->rig), &id))->record.peer_level = PEER_MODES;
-        claim_time(n, &n->sites[0], ahead != 0 ? 10000 : -10000);
-        const struct keys_record *keys = &rig_g1(n->rig)->keys;
-        assert_int_not_equal(ahead != 0 ? keys->reset_seq : keys->requests[REQUEST_REKEY], 0);
-        member_close(&old);
-        network_close(n);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -571,7 +554,6 @@ int main(void)
         cmocka_unit_test(a_retransmitted_rekey_is_installed_before_others_send_with_it),
         cmocka_unit_test(a_lying_member_causes_one_replacement_and_moves_no_clock),
         cmocka_unit_test(a_lead_that_is_not_repaired_is_reported),
-        cmocka_unit_test(older_agents_are_made_to_register_or_sent_a_rekey),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

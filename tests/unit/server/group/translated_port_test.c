@@ -27,7 +27,7 @@ static void assert_rekey_acknowledged_by_all(struct network *n)
 {
     const struct ks_group *group = rig_g1(n->rig);
     uint32_t seq = group->record.seq;
-    assert_ok(core_rekey(n->rig->core, "G1", NULL, NULL));
+    assert_ok(rig_rekey(n->rig));
     for (uint64_t passed_ms = 0; group->record.seq == seq || group->pushing; passed_ms += TICK_MS) {
         assert_true(passed_ms < REKEY_MS_MAX);
         run(n, TICK_MS);

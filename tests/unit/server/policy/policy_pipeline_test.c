@@ -193,17 +193,6 @@ static void a_file_with_too_many_items_must_name_the_current_revision(void **sta
     rig_free(rig);
 }
 
-static unsigned audited_unknown, audited_revisions;
-
-static void count_audit_record(void *context, const char *user, const char *action, const json_t *lines)
-{
-    (void)context;
-    (void)user;
-    assert_non_null(strstr(json_string_value(json_array_get(lines, 0)), "stops being encrypted"));
-    audited_unknown += strcmp(action, "policy change with unknown outcome") == 0;
-    audited_revisions += strcmp(action, "policy revision 3") == 0;
-}
-
 static void a_change_of_unknown_outcome_is_reported_only_if_it_commits(void **state)
 {
     (void)state;
@@ -212,20 +201,15 @@ static void a_change_of_unknown_outcome_is_reported_only_if_it_commits(void **st
         for (unsigned commits = 0; commits <= 1; commits++) {
             struct rig *rig = bootstrap();
             enum draft_outcome outcome;
-            rig->state.level = REVISION_AUDIT_LEVEL - 1;
-            bool is_audited = origins[i] != POLICY_BY_REST; /* The daemon audits a request from its reply. */
-            audited_unknown = audited_revisions = 0;
-            rig->core->ports.audit = count_audit_record;
             rig->commit = commits ? RIG_HOLD : RIG_LOSE;
             narrow_acl(rig, origins[i], &outcome);
             (commits ? commit_but_lose_result : rig_settle)(rig);
             assert_int_equal(outcome, DRAFT_UNKNOWN);
-            assert_int_equal(audited_unknown, is_audited);
             assert_int_equal(events_since(POLICY_PROTECTION_LOST), 0);
             rig->commit = RIG_COMMIT;
             rig_pass(rig, 3000);
             assert_int_equal(events_since(POLICY_PROTECTION_LOST), commits);
-            assert_int_equal(audited_revisions, is_audited && commits);
+            assert_int_equal(rig->state.audit.last, commits);
             rig_free(rig);
         }
     }
@@ -239,8 +223,6 @@ static void a_loss_of_protection_is_audited_by_its_own_commit(void **state)
     for (size_t i = 0; i < ARRAY_LEN(origins); i++) {
         struct rig *rig = bootstrap();
         enum draft_outcome outcome;
-        audited_unknown = audited_revisions = 0;
-        rig->core->ports.audit = count_audit_record;
         rig->commit = RIG_LOSE;
         narrow_acl(rig, origins[i], &outcome);
         rig_settle(rig);
@@ -252,7 +234,7 @@ static void a_loss_of_protection_is_audited_by_its_own_commit(void **state)
         rig->commit = RIG_COMMIT;
         rig_pass(rig, 3000);
         assert_int_equal(events_since(POLICY_PROTECTION_LOST), 1);
-        assert_int_equal(rig->state.audit.last + audited_unknown + audited_revisions, 1);
+        assert_int_equal(rig->state.audit.last, 1);
         rig_free(rig);
     }
 }

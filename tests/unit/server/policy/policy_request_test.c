@@ -299,7 +299,7 @@ static void a_dry_run_names_incompatible_members(void **state)
     member_register(rig, &member, 13, 2);
     struct identity identity = identity_from_addr(&member.at.addr);
     struct ks_member *row = (struct ks_member *)(uintptr_t)ks_group_member(rig_g1(rig), &identity);
-    row->record.peer_level = PEER_FIRST; /* Pretend that it is a level 1 gm-agent. */
+    row->record.peer_level = PEER_FOREIGN;
     expect_reply(send_input(rig, input, "{'tek': {'lifetime_s': 3600}}"), 200,
                  "\"rekeys\": []"); /* A new lifetime needs no rekey. */
     expect_reply(send_input(rig, input, "{'policy': [{'src': '10.0.0.0/8', 'dst': '10.0.0.0/8'}]}"), 200,

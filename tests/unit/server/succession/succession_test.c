@@ -336,15 +336,13 @@ static void an_old_cluster_that_keeps_answering_pings_is_reported_once(UNUSED vo
 static void only_members_that_understand_a_lineage_get_one(UNUSED void **state)
 {
     for (unsigned replaced = 0; replaced <= LINEAGE_DEPTH + 1; replaced++) {
-        for (ks->state.level = 1; ks->state.level <= CLUSTER_LEVEL; ks->state.level++) {
-            struct lineage older = succession_lineage(&core, PEER_CONFIRMS - 1);
-            struct lineage lineage = succession_lineage(&core, PEER_CONFIRMS);
-            assert_false(lineage_is_known(&older));
-            assert_int_equal(lineage_is_known(&lineage), replaced > 0 || ks->state.level >= SUCCESSION_LEVEL);
-            assert_int_equal(lineage.predecessor_count, MIN(replaced, LINEAGE_DEPTH));
-            for (size_t i = 0; i < lineage.predecessor_count; i++)
-                assert_int_equal(lineage.predecessors[i][0], replaced - i);
-        }
+        struct lineage foreign = succession_lineage(&core, PEER_FOREIGN);
+        struct lineage lineage = succession_lineage(&core, PEER_LEVEL);
+        assert_false(lineage_is_known(&foreign));
+        assert_true(lineage_is_known(&lineage));
+        assert_int_equal(lineage.predecessor_count, MIN(replaced, LINEAGE_DEPTH));
+        for (size_t i = 0; i < lineage.predecessor_count; i++)
+            assert_int_equal(lineage.predecessors[i][0], replaced - i);
         replace(replaced + 1, RECOVERED);
     }
 }

@@ -1,6 +1,6 @@
 /* level3_branch.h - the effects of branch edits at level 3, where a removal is a bar in each group. */
-#ifndef CLUSTER_ACCESS_COMPAT_LEVEL3_BRANCH_H
-#define CLUSTER_ACCESS_COMPAT_LEVEL3_BRANCH_H
+#ifndef CLUSTER_CONVERSION_LEVEL3_BRANCH_H
+#define CLUSTER_CONVERSION_LEVEL3_BRANCH_H
 
 #include "cluster/state/ks_branch.h"
 

@@ -1,6 +1,6 @@
 /* level3_policy.h - counts and evicts the members that a policy change excludes below HOLDERS_LEVEL. */
-#ifndef CLUSTER_ACCESS_COMPAT_LEVEL3_POLICY_H
-#define CLUSTER_ACCESS_COMPAT_LEVEL3_POLICY_H
+#ifndef CLUSTER_CONVERSION_LEVEL3_POLICY_H
+#define CLUSTER_CONVERSION_LEVEL3_POLICY_H
 
 #include "cluster/state/ks_write.h"
 

@@ -1,9 +1,9 @@
-#include "cluster/access/compat/level3_policy.h"
+#include "cluster/conversion/level3_policy.h"
 
 #include <string.h>
 
 #include "cluster/access/access.h"
-#include "cluster/access/compat/level3_evict.h"
+#include "cluster/conversion/level3_evict.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"

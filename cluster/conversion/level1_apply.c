@@ -1,4 +1,4 @@
-/* level1_apply.c - the REKEY command, which commits a rekey at cluster level 1. */
+/* level1_apply.c - replays the REKEY command, which committed a rekey at cluster level 1. */
 #include <string.h>
 
 #include "cluster/keys/apply.h"

@@ -1,9 +1,9 @@
 /* level3_evict.h - finds and drops the members that lose access below HOLDERS_LEVEL.
  *
- * Without holder records, the files in this directory can only search the current members. Servers of these
- * levels and their stored logs depend on the exact results, including the counts, which must not change. */
-#ifndef CLUSTER_ACCESS_COMPAT_LEVEL3_EVICT_H
-#define CLUSTER_ACCESS_COMPAT_LEVEL3_EVICT_H
+ * Without holder records, the level3_* files can only search the current members. Stored logs of these levels
+ * depend on the exact results, including the counts, which must not change. */
+#ifndef CLUSTER_CONVERSION_LEVEL3_EVICT_H
+#define CLUSTER_CONVERSION_LEVEL3_EVICT_H
 
 #include "cluster/state/ks_write.h"
 

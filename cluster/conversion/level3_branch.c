@@ -1,11 +1,11 @@
-#include "cluster/access/compat/level3_branch.h"
+#include "cluster/conversion/level3_branch.h"
 
 #include <string.h>
 
 #include "cluster/access/bar_edit.h"
 #include "cluster/access/bar_lineage.h"
-#include "cluster/access/compat/level3_evict.h"
 #include "cluster/access/removals.h"
+#include "cluster/conversion/level3_evict.h"
 #include "cluster/keys/apply.h"
 #include "cluster/state/ks_psk.h"
 

@@ -1,5 +1,4 @@
-/* level1_sender_ids.c - sender ID allocation at cluster level 1. */
-#include "cluster/keys/compat/level1.h"
+#include "cluster/conversion/level1_sender_ids.h"
 
 err_t level1_sid_draw(struct group_record *r, uint16_t wanted, uint32_t *first)
 {

@@ -1,4 +1,4 @@
-#include "cluster/access/compat/level3_evict.h"
+#include "cluster/conversion/level3_evict.h"
 
 #include "cluster/access/access.h"
 #include "cluster/keys/apply.h"
