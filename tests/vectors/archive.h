@@ -44,7 +44,7 @@ static inline int archive_enter_files(void **state)
 static inline bool archive_next_files(void)
 {
     static const struct files_release releases[] = {
-        {"99b79a41-files", 4}, {"80276ad2-files", 5}, {"e5e6998d-files", 6}};
+        {"99b79a41-files", 4}, {"80276ad2-files", 5}, {"e5e6998d-files", 6}, {"ca5a5827-files", 7}};
     files_release = files_release == NULL ? releases : files_release + 1;
     if (files_release == releases + ARRAY_LEN(releases))
         return false;

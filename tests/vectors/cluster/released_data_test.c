@@ -394,8 +394,8 @@ static void the_backup_restores(void **state)
 
 int main(void)
 {
-    static struct release releases[] = {{"0a90337", 1},  {"c34edbad", 2}, {"f5960a88", 3},
-                                        {"99b79a41", 4}, {"80276ad2", 5}, {"e5e6998d", 6}};
+    static struct release releases[] = {{"0a90337", 1},  {"c34edbad", 2}, {"f5960a88", 3}, {"99b79a41", 4},
+                                        {"80276ad2", 5}, {"e5e6998d", 6}, {"ca5a5827", 7}};
     int failed = 0;
     for (struct release *r = releases; r < releases + ARRAY_LEN(releases); r++) {
         const struct CMUnitTest tests[] = {

@@ -89,6 +89,8 @@ static inline void cover_group_record(const struct group_record *r)
     COVER(5, replay->format == REPLAY_IN_IV && replay->window_ms == 8000 && r->teks[0].integrity.len != 0);
     COVER(5, replay->format == REPLAY_IN_SEQUENCE && replay->window_ms == 8000 && replay->slot_bits != 0);
     COVER(5, r->runway_count != 0 && r->runway[0].replay.format == REPLAY_IN_SEQUENCE);
+    COVER(7, replay->format == REPLAY_IN_IV && replay->window_ms == 9000 && r->teks[0].lifetime_s > 86400);
+    COVER(7, replay->format == REPLAY_IN_SEQUENCE && r->teks[0].lifetime_s > 86400);
 }
 
 static inline void cover_keys_record(const struct keys_record *r)
@@ -120,6 +122,9 @@ static inline void cover_keys_record(const struct keys_record *r)
     COVER(6, r->previous_end_ms != 0 && r->withdrawn_end_ms == 0);
     COVER(6, r->withdrawn_end_ms != 0 && r->unverified_seq == 0 && r->reset_causes != 0);
     COVER(6, r->unverified_seq == r->reset_seq && r->unverified_end_ms > r->withdrawn_end_ms);
+    COVER(7, r->corrected_ms != 0 && r->unverified_seq == 0 && r->schedules[0].pause_ms == 90000);
+    COVER(7, r->schedule_count > 2 && r->schedules[1].pause_ms == 70000 && r->schedules[1].delete_early &&
+                 r->schedules[1].activate_ms > r->schedules[2].activate_ms);
 }
 
 static inline void cover_member(const struct member_record *r)
@@ -185,6 +190,9 @@ static inline void cover_status_record(const struct status_record *r)
     COVER(5, t->servers.count == 2 && t->servers.tags[1] == 0x5e02 && t->time_slot != 0);
     COVER(5,
           t->problem == REPORT_PROBLEM_STOPPED && t->replay_formats == REPLAY_FORMAT_BIT(REPLAY_IN_SEQUENCE));
+    COVER(7, t->covered.protocol == ROUTING_BGP && t->covered.addr.bytes[3] == 254 && t->lacked_seq == 77);
+    COVER(7, t->covered.protocol == ROUTING_OSPF && t->covered.addr.family == AF_INET6 && t->lacked_seq == 0);
+    COVER(7, t->covered.protocol == ROUTING_NONE && t->lacked_seq == 78);
     cover_paths(&t->site, &t->paths);
 }
 
@@ -257,7 +265,8 @@ RECODE(upstream_record, upstream_record, cover_upstream_record(r))
 RECODE(audit_record, audit_record, cover_audit_record(r))
 RECODE(path_check, path_check, cover_path_check(r))
 RECODE(cluster_record, cluster_record, COVER(1, r->coop_epoch == 1 && r->next_group_id == 5),
-       COVER(3, r->calendar_offset_ms == (uint64_t)-1500))
+       COVER(3, r->calendar_offset_ms == (uint64_t)-1500),
+       COVER(7, r->calendar_offset_ms == 70000 && r->setback_ms == 20000))
 RECODE(signing_record, signing_record, COVER(1, r->version == 2 && r->alg == SIGN_RSA && r->bits == 2048))
 RECODE(ca_record, ca_record, COVER(1, r->cert_len > r->key_len))
 RECODE(ca_rollover, ca_rollover, COVER(3, r->phase == CA_REISSUING && r->confirmed_count == 2),
@@ -286,7 +295,8 @@ RECODE(branch_record, branch_record, COVER(3, r->credential == BRANCH_CERTIFICAT
 RECODE(former_group, former_group, COVER(4, is_text(r->name, "listed") && r->heir_id == r->group_id),
        COVER(4, r->heir_id > r->group_id))
 RECODE(holders_record, holders_record, COVER(4, r->unknown && !r->overflowed),
-       COVER(4, !r->unknown && r->withdrawn_ms != 0), COVER(5, r->seqs_unknown))
+       COVER(4, !r->unknown && r->withdrawn_ms != 0), COVER(5, r->seqs_unknown),
+       COVER(7, r->unknown && r->only_suspected))
 
 static inline void recode_holder_record(struct writer *w, struct bytes row)
 {

@@ -122,15 +122,24 @@ static void the_state_is_written_as_the_release_wrote_it(void **state)
     }
 }
 
-static void the_upgrade_mark_identifies_the_release(void **state)
+static void the_backend_history_identifies_the_release(void **state)
 {
     (void)state;
     load("gm2.conf.state");
     assert_int_equal(state_file_history(&config),
                      files_release->level >= 5 ? GM_HISTORY_AUTO : GM_HISTORY_OLDER);
-    assert_false(state_file_is_older(&config));
-    assert_int_equal(unlink("gm2.conf.state.upgraded"), 0);
-    assert_true(state_file_is_older(&config));
+}
+
+/* Such a branch keeps its choice of a site address. */
+static void the_site_mark_identifies_a_branch_that_an_older_release_set_up(void **state)
+{
+    static const char relocate[] = "sed -i \"s|/run/quorate|$PWD|\" gm2.conf && "
+                                   "echo \"state_file = \\\"$PWD/gm2.conf.state\\\";\" >> gm2.conf";
+    struct conf_error error;
+    (void)state;
+    assert_int_equal(system(relocate), 0); /* NOLINT(cert-env33-c) */
+    assert_ok(state_file_load_config(&config, "gm2.conf", &error));
+    assert_int_equal(config.datapath.was_upgraded, files_release->level < 7);
 }
 
 static void sending_continues_after_the_reserved_numbers(void **state)
@@ -261,7 +270,8 @@ int main(void)
         cmocka_unit_test(the_pseudotime_is_kept),
         cmocka_unit_test(a_replaced_cluster_is_remembered),
         cmocka_unit_test(the_state_is_written_as_the_release_wrote_it),
-        cmocka_unit_test(the_upgrade_mark_identifies_the_release),
+        cmocka_unit_test(the_backend_history_identifies_the_release),
+        cmocka_unit_test(the_site_mark_identifies_a_branch_that_an_older_release_set_up),
         cmocka_unit_test(sending_continues_after_the_reserved_numbers),
         cmocka_unit_test(an_enrolment_is_recognized_by_its_token),
     };

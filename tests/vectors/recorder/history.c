@@ -41,7 +41,6 @@
 #endif
 #if RELEASE_LEVEL >= 3
 #include "proto/crypto/crl_index.h"
-#include "storage/record_branch.h"
 #endif
 
 struct group_config configs[CONFIG_MAX];
@@ -711,7 +710,7 @@ static void indexed_crl(void)
     revise(POLICY_BY_START);
 }
 
-static void edit_branch(const char *name, enum branch_credential credential, bool remove)
+void edit_branch(const char *name, enum branch_credential credential, bool remove)
 {
     struct branch_edit edit = {{id(name),
                                 credential,
@@ -852,6 +851,9 @@ void history_play(void)
 #endif
 #if RELEASE_LEVEL >= 6
     level6_play();
+#endif
+#if RELEASE_LEVEL >= 7
+    level7_play();
 #endif
     level4_stress();
 #endif

@@ -4,6 +4,9 @@
 
 #include "recorder.h"
 #include "tests/lib/pki.h"
+#if RELEASE_LEVEL >= 3
+#include "storage/record_branch.h"
+#endif
 
 /* Group IDs, in order of creation. From LISTED on, use current_id. */
 enum {
@@ -19,6 +22,8 @@ enum {
     CROWDED,
     TIMED,
     PROBED,
+    PAUSED,
+    LONG_LIVED,
     CONFIG_MAX
 };
 enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS, EXTRA_KEY_MAX = 3 };
@@ -67,6 +72,8 @@ void take_key(uint32_t spi, uint32_t deleted_spi);
 /* This server confirms, and then so many of the three others. */
 void confirm_ca_phase(size_t others);
 void start_rekey(uint32_t group_id);
+/* Adds the branch to the groups CBC and MODERN, or removes it. */
+void edit_branch(const char *name, enum branch_credential credential, bool remove);
 #endif
 
 /* A group that is renumbered or created again has a new ID. */
@@ -79,5 +86,6 @@ void level4_repeat_withdrawals(void);
 void level4_stress(void);
 void level5_play(void);
 void level6_play(void);
+void level7_play(void);
 
 #endif

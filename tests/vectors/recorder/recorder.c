@@ -33,7 +33,7 @@ struct rng rng;
 static uv_loop_t loop;
 static FILE *checkpoints;
 static err_t last_result;
-static _Atomic uint64_t elapsed_ms;
+static _Atomic uint64_t elapsed_ms, wall_step_ms;
 
 void recorder_fail(const char *file, int line, const char *what)
 {
@@ -54,7 +54,7 @@ static uint64_t mono_ms(void *context)
 
 static uint64_t wall_ms(void *context)
 {
-    return 1800000000000 + elapsed_ms;
+    return 1800000000000 + elapsed_ms + wall_step_ms;
 }
 
 static const struct clock manual_clock = {mono_ms, wall_ms, NULL};
@@ -68,6 +68,14 @@ void advance_ms(uint64_t ms)
 {
     elapsed_ms += ms;
 }
+
+#if RELEASE_LEVEL >= 7
+void step_wall_clock(int64_t ms)
+{
+    wall_step_ms += (uint64_t)ms;
+    ACCEPT(CALENDAR_SET, calendar_set, wall_ms(NULL) - now_ms());
+}
+#endif
 
 static void print_hash(const uint8_t *hash)
 {

@@ -63,6 +63,8 @@ void recorder_expect(const char *file, int line, err_t err, bool success);
 void run_at_level(uint32_t level);
 uint64_t now_ms(void);
 void advance_ms(uint64_t ms);
+/* Moves only the wall clock, as a pause of the server does, and commits the correction of the calendar. */
+void step_wall_clock(int64_t ms);
 
 /* Both return the result of apply, after recording a checkpoint. */
 err_t commit(struct command *command);
