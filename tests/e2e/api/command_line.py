@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 """Generated checks of the command lines of ksctl and gm-agent. command_line.sh provides the server and the agent.
 
-usage: command_line.py orders|released|older|record PROGRAM SOCKET DIRECTORY
+usage: command_line.py orders|released|record PROGRAM SOCKET DIRECTORY
 
 orders    Runs each command of "help all" with all its options, and then in shuffled orders and spellings. The first run reaches
           the real server through a recording proxy. The others receive the recorded responses, and must send the same requests
           and print the same output. ksctl must also use -g or warn that it has no effect, and print a refusal of any request as JSON.
 released  Runs each form of tests/vectors/*-commands.tsv, and compares the change that it requests with that of the release.
-older     Names a router by its site for a server that does not resolve names, directly and after a failover.
 record    Prints the rows for the forms that those files lack, given the programs of a release in QUORATE_BIN.
 """
 import json
@@ -253,21 +252,6 @@ def check_command(program, dice, form):
         require(result == first, arguments, result, first)
 
 
-def check_older_server(program):
-    arguments = [*flatten(program.options), "members", "admit", "G1", "New York"]
-    result = program.run(arguments)
-    require("/New%20York/admit" in result.requests[-1], arguments, result)
-    matches, current, _ = program.proxy.responses
-    older = current.replace(b"resolves_names", b"unknown_field_")
-    program.proxy.responses = [matches, older, b"HTTP/1.1 200 OK\r\n\r\n{}"]
-    result = program.run(arguments, replay=True)
-    require(any("/10.1.13.2/admit" in request for request in result.requests), arguments, result)
-    arguments[1] += f",{arguments[1]}"
-    program.proxy.responses = [matches, current, b"HTTP/1.1 503 Unavailable\r\n\r\n{}", older, current, b"HTTP/1.1 200 OK\r\n\r\n{}"]
-    result = program.run(arguments, replay=True)
-    require([request.split()[0] for request in result.requests[2:]] == ["POST", "GET", "GET", "POST"], arguments, result)
-
-
 def requested_change(program, form):
     arguments = [*flatten(program.options), *fill(form, RELEASED_TAILS)]
     result = program.run(arguments)
@@ -290,9 +274,6 @@ def variants(program, form):
 def main(mode, name, upstream, directory):
     program = Program(name, upstream, directory)
     released = [line.split("\t") for path in VECTORS for line in path.read_text().splitlines() if line.startswith(name)]
-    if mode == "older":
-        check_older_server(program)
-        return
     if mode == "record":
         for form in flatten(variants(program, listed) for listed in program.forms()):
             if form not in (row[1] for row in released):

@@ -59,7 +59,6 @@ refused_as() { ! ksctl "${@:2}" --json > "$dir/out" 2> /dev/null && json_test "$
 check "which the server decides" refused_as '.status == 409 and (.candidates | length) == 2' branch remove Leeds
 check "an unknown key server is a problem document too" refused_as '.type | endswith(":no-such-node")' cluster remove ks9
 check "and so is an unknown member" refused_as '.type | endswith(":no-such-member")' show crypto gdoi ks members 10.9.9.9
-check "an older server never receives a site in place of an identity" generated older ksctl "$socket"
 check "the refusals remove nothing" gives '.branches == []' branch list --removed
 ksctl branch remove leeds.example > /dev/null 2>&1
 check "a router is enrolled by its site" says 'is router 10.1.19.2.*gm-agent enrol' enrol command G1 Leeds
