@@ -1,17 +1,13 @@
 #!/usr/bin/env bash
 # This build starts on the files that the servers and agents of a release wrote (tests/vectors/README.md).
-# The argument is its commit, by default that of 0.4.0.
+# The arguments are its commit and its cluster level, by default those of 0.4.0.
 # A server ignores most of these files if it cannot read them, so each check looks for the effect of one.
 set -u
 . "$(dirname "$0")/../../lib/released_files.sh"
-require "the files are unpacked" tar -xzf "$root/tests/vectors/${1:-99b79a41}-files.tar.gz"
+archive=$root/tests/vectors/${1:-99b79a41}-files.tar.gz level=${2:-4}
+require "the files are unpacked" tar -xzf "$archive"
 
-# The programs run shortly after the recording, when its keys and certificates were valid.
-gcc -shared -fPIC -O1 "$root/tests/lib/wall_offset.c" -o wall_offset.so || exit 1
-python3 -c 'import struct, sys; sys.stdout.buffer.write(struct.pack("q", int(sys.argv[1])))' \
-    $(($(cat expected/time_s) + 10 - $(date +%s))) > offset
-environment=("WALL_OFFSET=$PWD/offset" "LD_PRELOAD=$PWD/wall_offset.so"
-             "ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0")
+set_clock "$(cat expected/time_s)"
 
 prints() { "${@:2}" 2>&1 | grep -Eq "$1"; } # PATTERN COMMAND...
 has_recorded_certificate() { api_certificate | cmp - expected/api.crt; }
@@ -47,12 +43,21 @@ check "events: its event numbers continue" \
     answers 1 /v1/events "[.events[] | select(.name == \"STARTED\")][0].seq > $(cat expected/last_event)"
 check "event-traces: it shows the earlier registration" \
     netlab_wait 10 prints 10.1.13.2 netlab_api 1 /v1/event-traces
+require "it has tried to reach its peers" logs ksd1 PEER_UNREACHABLE
+check "it keeps level $level without a quorum" answers 1 /v1/cluster ".level == $level"
+if [ "$level" -lt 7 ]; then
+    check "it is not ready, and says that its data needs a majority" readiness_is 1 \
+        '(.ready | not) and (.reason | test("from a release before 0.7.0.*start a majority"))'
+else
+    check "it waits only for a quorum" readiness_is 1 '.reason | startswith("no quorum since startup")'
+fi
 
 # ---- The cluster ----
 
 start_server 2
 require "cluster.crt, cluster.key, ca.crt: two servers form a quorum" has_quorum 2
 require "policy.refused: server 1 is ready, and reports its rejected file" answers 1 /readyz '.reason | startswith("degraded: file rejected")'
+for n in 1 2; do check "server $n is at the current level" answers $n /v1/cluster ".level == $current_level"; done
 check "api.crt, api.key: the API keeps its certificate" netlab_wait 10 has_recorded_certificate
 check "unrecorded: the lost registration is reported" logs ksd1 KS_MINORITY_UNRECORDED
 check "audit-pending: the denied request reaches the audit log" \
@@ -77,4 +82,20 @@ check "the sites reach each other" sites_talk
 check "no agent complained about its state file" output_lacks GM_STATE_FILE cat gm1.log gm2.log
 check "policy.refused: the refused edit was not applied" \
     answers 1 /v1/policy '.groups[0].tek.lifetime_s == 7200'
+
+# ---- A server that was down while the others were upgraded ----
+
+for name in gm1 gm2 ksd1 ksd2; do netlab_stop $name; done
+rm -r ks[123].data /dev/shm/quorate-*.mark
+require "the data is unpacked again" tar -xzf "$archive" ./ks{1,2,3}.data
+rm ks[12].data/promises # Server 3 then counts as lagging, not as rolled back.
+third_id=$(cat ks3.data/node.id)
+start_server 1
+start_server 2
+require "two servers are ready again" has_quorum 2
+start_server 3
+check "the third server becomes ready" has_quorum 3
+check "it reaches the current level, and keeps its ID" answers 3 /v1/cluster \
+    ".level == $current_level and (.nodes[] | select(.self) | .node_id | ascii_downcase) == \"$third_id\""
+check "all three have the same state" netlab_wait 30 netlab_same 1 2 3
 e2e_end
