@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # tests/lib/released.sh [COMMIT] - builds the programs of a release once and prints their directory. Upgrade tests start from them.
-# CONTRIBUTING.md lists the commits; the default is the first release. Fails in a clone that lacks the commit.
+# CONTRIBUTING.md lists the commits; the default is the previous release. Fails in a clone that lacks the commit.
 set -euo pipefail
-released=${1:-0a90337}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/tests/lib/cache.sh"
+. "$root/tests/lib/previous_release.sh"
+released=${1:-$PREVIOUS_RELEASE}
 commit=$(git -C "$root" rev-parse -q --verify "$released^{commit}") ||
     { echo "released.sh: commit $released is missing from this clone; run git fetch --unshallow" >&2; exit 1; }
 # Another recipe, compiler or library version makes a new build.

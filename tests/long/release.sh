@@ -2,8 +2,8 @@
 # tests/long/release.sh [STEP...] - follows the release and upgrade guides on fresh Debian 13 machines; default: all steps.
 #   build       runs deploy/release in a source archive of HEAD, and verifies the signatures and checksums
 #   deploy      starts the key servers from the image, adds a branch from the repository, and moves one there from the copied package
-#   upgrade     upgrades a cluster and its branches from the packages of 0.6.0, through the repository and under traffic
-#   containers  upgrades the containers of 0.6.0 with "quorate up", and the branches with the copied package, under traffic
+#   upgrade     upgrades a cluster and its branches from the packages of the previous release, through the repository and under traffic
+#   containers  upgrades the containers of the previous release with "quorate up", and the branches with the copied package, under traffic
 # "deploy" and "upgrade" use the release that the last "build" left in $QUORATE_ROOTS, which also keeps the old packages and Docker's
 # build cache. DEB_BUILD_OPTIONS=noopt compiles faster.
 # shellcheck disable=SC2016,SC2317 # Scripts are expanded on the machines, and functions are called through "check".
@@ -15,11 +15,12 @@ command -v debootstrap > /dev/null || skip "debootstrap is not installed"
 . "$root/tests/lib/machines.sh"
 . "$root/tests/lib/release.sh"
 . "$root/tests/lib/deployment.sh"
-readonly PREVIOUS=e5e6998d PREVIOUS_VERSION=0.6.0 PREVIOUS_LEVEL=6 LEVEL=7
+. "$root/tests/lib/previous_release.sh"
+level=$(git -C "$root" show HEAD:storage/levels.h | sed -n 's/^ *CLUSTER_LEVEL = \([0-9]*\),.*/\1/p')
 # The user backend blocks traffic while the agent restarts. This allows for a busy machine, but not for a registration that times out.
 readonly RESTART_MS=5000
 www=$roots/release-www
-old_packages=$roots/release-$PREVIOUS
+old_packages=$roots/release-$PREVIOUS_RELEASE
 
 guide() { code_block docs/install/build-release.md "$@"; }
 upgrade_guide() { sh_lines < "$root/docs/maintain/upgrade.md" | starting_with "$1"; } # WORDS
@@ -116,7 +117,7 @@ step_deploy() {
 
 build_old_packages() {
     [ ! -d "$old_packages" ] || return 0
-    machine_start ks3 && unpack ks3 $PREVIOUS &&
+    machine_start ks3 && unpack ks3 "$PREVIOUS_RELEASE" &&
         in_source ks3 "deploy/install-deps --package; deploy/debian/build" &&
         mv "$dir/ks3/quorate/build/deb" "$old_packages"
 }
@@ -150,6 +151,8 @@ cluster_is() { on "$1" "ksctl json cluster status" | json_test "$2"; } # MACHINE
 versions_are() { echo "sort == [(range($1) | \"$PREVIOUS_VERSION\"), (range($2) | \"$version\")]"; }
 servers_are() { cluster_is "$1" ".voters == 3 and all(.nodes[]; .self or .connected) and ([.nodes[].version] | $(versions_are "$2" "$3"))"; }
 members_are() { on "$1" "ksctl json show crypto gdoi ks members" | json_test "[.. | objects | select(has(\"identity\") and has(\"datapath\")) | .version] | $(versions_are "$2" "$3")"; }
+# Until its version is raised, only the commit distinguishes this build from the previous release.
+is_this_build() { on "$1" "$2 --version" | grep -F "(commit ${commit:0:12})"; } # MACHINE PROGRAM
 has_version_metric() { netlab_api "$1" /metrics | grep -q "^quorate_build_info{version=\"$2\""; }
 
 rekey_count() { on "$1" "journalctl -u gm-agent" | grep -c GM_RECV_REKEY; }
@@ -173,18 +176,15 @@ before_upgrade() {
     require "a continuous ping runs" traffic_start
 }
 
-has_reserve() { on ks1 "ksctl json show groups" | json_test 'first(.. | .config? | objects) | .tek.reserve_s == 43200'; }
-
 after_servers() {
-    check "the same cluster is at level $LEVEL" netlab_wait 30 cluster_is ks1 ".cluster_id == $cluster_id and .cluster_id != null and .level == $LEVEL"
+    check "the same cluster is at level $level" netlab_wait 30 cluster_is ks1 ".cluster_id == $cluster_id and .cluster_id != null and .level == $level"
     check "upgrading the servers lost no packet" lost_nothing
-    check "guide: add a reserve of keys" run ks1 "$(upgrade_guide "ksctl policy reserve")"
-    check "the group has the reserve" netlab_wait 10 has_reserve
     check "a rekey reaches both branches" rekey_arrives
     check "that lost no packet" lost_nothing
 }
 
 after_branch() { # N: the branches are upgraded in order
+    check "branch $1 runs this build" netlab_wait 10 is_this_build "gm$1" '/proc/$(systemctl show -P MainPID gm-agent)/exe'
     check "ks1 lists each branch's version" netlab_wait 30 members_are ks1 $((2 - $1)) "$1"
     check "upgrading branch $1 interrupts the ping only for a restart" interrupted_at_most $RESTART_MS
 }
@@ -199,19 +199,10 @@ after_upgrade() {
     for n in 1 2; do check "branch $n sent no cleartext during the upgrade" encrypts_without_leak $n; done
 }
 
-# An agent that was upgraded before the servers must first send its next report, about every 240 s.
-path_works_within() { # SECONDS
-    local end=$((SECONDS + $1))
-    until path_works; do
-        [ $SECONDS -lt $end ] || return 1
-        sleep 1
-    done
-}
-
 step_upgrade() {
     local n upgraded=0 cluster_id
     require "the release is served" serve_release
-    require "the packages of $PREVIOUS build" build_old_packages
+    require "the packages of $PREVIOUS_RELEASE build" build_old_packages
     for n in 1 2 3; do require "old key server $n runs" start_old_server $n; done
     before_upgrade
 
@@ -224,6 +215,7 @@ step_upgrade() {
         require "ks$n is upgraded from the repository" upgrade ks$n quorate-server
         upgraded=$((upgraded + 1))
         require "ks$n counts towards a quorum" netlab_wait 30 on ks$n "ksctl show voting"
+        check "it runs this build" is_this_build ks$n '/proc/$(systemctl show -P MainPID ksd)/exe'
         check "ks$n lists each server's version" netlab_wait 30 servers_are ks$n $((3 - upgraded)) $upgraded
         check "ks1 lists the same versions" netlab_wait 30 servers_are ks1 $((3 - upgraded)) $upgraded
         check "ks$n lists both member versions" netlab_wait 30 members_are ks$n 1 1
@@ -235,7 +227,6 @@ step_upgrade() {
 
     require "branch 2 is upgraded from the repository" upgrade gm2 quorate-gm-agent
     after_branch 2
-    check "branch 1 takes part in path checks without another restart" path_works_within 400
     after_upgrade
 }
 
@@ -243,10 +234,10 @@ step_upgrade() {
 
 step_containers() {
     local n cluster_id curl
-    require "the packages of $PREVIOUS build" build_old_packages
+    require "the packages of $PREVIOUS_RELEASE build" build_old_packages
     require "a Docker host boots" machine_start ks1
     require "it has Docker, Compose and a base image" install_builder release docker.io docker-cli docker-compose curl
-    require "it has the source of $PREVIOUS_VERSION" unpack ks1 $PREVIOUS
+    require "it has the source of $PREVIOUS_VERSION" unpack ks1 "$PREVIOUS_RELEASE"
     require "the old key servers start" in_source ks1 "deploy/container/quorate up --network new --protect 192.168.0.0/16"
     curl=$(printed ks1 "curl " | sed 's|/v1/health|/v1/cluster|')
     on ks1 "mkdir /root/client; cp /etc/quorate-docker/{ca.pem,viewer.token} /root/client"
@@ -256,6 +247,7 @@ step_containers() {
     require "guide: upgrade the containers" in_source ks1 "$(upgrade_guide "deploy/container/quorate up")"
     show ks1
     check "three servers of version $version are connected" netlab_wait 30 servers_are ks1 0 3
+    for n in 1 2 3; do check "ks$n runs this build" is_this_build ks1 "docker exec quorate-ks$n ksd"; done
     check "they are named ks1 to ks3" netlab_wait 30 cluster_is ks1 '[.nodes[].name] | sort == ["ks1", "ks2", "ks3"]'
     check "an API client keeps its access" curl_shows "${curl//\/etc\/quorate-docker//root/client}" ".cluster_id == $cluster_id"
     check "the host takes backups" netlab_wait 60 on ks1 'ksd --check $(ls /etc/quorate-docker/timers/backup/*.backup | tail -n 1) | grep verified'

@@ -12,12 +12,12 @@
 set -uo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
 . tests/vm/qemu.sh
+. tests/lib/previous_release.sh
 suites=("$@")
 [ $# != 0 ] || mapfile -t suites < <(awk -v long="${QUORATE_LONG:-0}" '/^[^#]/ && (NF == 1 || long == 1) { print $1 }' tests/vm/suites.txt)
 # In CPU seconds, so that a busy host cannot fail a suite. Most need about 60, setups.sh over 400, and the long form of rollover.sh about 1300.
 limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 6000 || echo 1200)}
 cache=build/vm-kernel
-releases=(e5e6998d 80276ad2) # upgrade.sh starts from each: 0.6.0 leaves a handover, and 0.5.0 does not.
 out_mb=256 # of the disk; sparse
 
 fail() { echo "tests/vm: $*"; echo "0 passed, 1 failed"; exit 1; }
@@ -88,7 +88,7 @@ count() { # FILE: adds what its last line says
 }
 
 cpu_s() { awk '{ print int(($16 + $17) / 100) }' "/proc/$$/stat"; } # of what has ended: about what a quiet machine needs
-boot() { # boot SUITE KERNEL [RELEASE]: adds to the counts
+boot() { # boot SUITE KERNEL: adds to the counts
     local console=${QUORATE_VM_LOG:-$work/console} out=${QUORATE_VM_OUT:-$work/out} began=$SECONDS cpu_began
     local enroller=$programs VM_CPUS=1
     cpu_began=$(cpu_s)
@@ -101,14 +101,10 @@ boot() { # boot SUITE KERNEL [RELEASE]: adds to the counts
     cores.sh) VM_CPUS=2 ;;
     live_wan.sh) cp tests/lib/live_wan.sh "$work/suite/" ;;
     outage.sh) cp tests/lib/outage.sh deploy/config/ksd.conf "$work/suite/" ;;
+    routing.sh) cp docs/network/dynamic-routing.md "$work/suite/" ;;
     upgrade.sh)
-        git cat-file -e "$3" 2> /dev/null || { echo "SKIPPED: commit $3 is missing from this clone"; return 0; }
-        enroller=$(tests/lib/released.sh "$3") && install -s "$enroller/gm-agent" "$work/suite/gm-agent-released" || return 1
-        ;;
-    routing.sh)
-        git cat-file -e e5e6998d 2> /dev/null || { echo "SKIPPED: commit e5e6998d is missing from this clone"; return 0; }
-        cp docs/network/dynamic-routing.md "$work/suite/"
-        install -s "$(tests/lib/released.sh e5e6998d)/gm-agent" "$work/suite/gm-agent-released" || return 1
+        git cat-file -e "$PREVIOUS_RELEASE" 2> /dev/null || { echo "SKIPPED: commit $PREVIOUS_RELEASE is missing from this clone"; return 0; }
+        enroller=$(tests/lib/released.sh) && install -s "$enroller/gm-agent" "$work/suite/gm-agent-released" || return 1
         ;;
     esac
     ! grep -q /suite/sites.sh "$work/suite/run.sh" || tests/vm/sites_files.sh "$enroller" "$work/suite" || return 1
@@ -137,12 +133,8 @@ main() {
     for suite in "${suites[@]}"; do
         kernel=6.1
         [ "${suite%@*}" = "$suite" ] || kernel=${suite#*@}
-        starts=('')
-        [ "${suite%@*}" != upgrade.sh ] || starts=("${releases[@]}")
-        for release in "${starts[@]}"; do
-            echo "== ${suite%@*} on $kernel${release:+ from $release}"
-            boot "${suite%@*}" "$kernel" "$release" || failed=$((failed + 1))
-        done
+        echo "== ${suite%@*} on $kernel"
+        boot "${suite%@*}" "$kernel" || failed=$((failed + 1))
     done
     echo "$passed passed, $failed failed"
     [ "$failed" = 0 ]

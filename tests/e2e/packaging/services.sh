@@ -54,14 +54,9 @@ package() {
     printf '%s\n' 'Package: quorate-gm-agent' "Version: $2" 'Architecture: amd64' 'Maintainer: Quorate' 'Description: test' > "$dir/DEBIAN/control"
     dpkg-deb -Znone -b "$dir" "$tree/suite/$1.deb" > /dev/null
 }
-releases=f5960a88
-[ "${QUORATE_LONG:-0}" != 1 ] || releases+=' c34edbad' # The long form also downgrades, and compares with a clean start.
-if [[ ${*:-suite.sh} = *suite.sh* ]] && { released=$(tests/lib/released.sh f5960a88) || [ -n "${CI:-}" ]; }; then
-    install -s "$released/gm-agent" "$tree/suite/f5960a88"
-    for release in $releases 99b79a41; do
-        released=$(tests/lib/released.sh "$release")
-        require "a package of release $release" package "$release" 1 "$released/../../.." "$released/gm-agent"
-    done
+if [[ ${*:-suite.sh} = *suite.sh* ]] && { released=$(tests/lib/released.sh) || [ -n "${CI:-}" ]; }; then
+    install -s "$released/gm-agent" "$tree/suite/gm-agent-released"
+    require "a package of the previous release" package previous 1 "$released/../../.." "$released/gm-agent"
 fi
 if [ -n "${QUORATE_AGENT_DEB:-}" ]; then
     cp "$QUORATE_AGENT_DEB" "$tree/suite/new.deb"
@@ -69,7 +64,7 @@ if [ -n "${QUORATE_AGENT_DEB:-}" ]; then
 else
     require "a package of this tree" package new 2 . "$programs/gm-agent"
 fi
-printf '%s\n' "QUORATE_LONG=${QUORATE_LONG:-0}" "RELEASES='$releases'" > "$tree/suite/environment"
+echo "QUORATE_LONG=${QUORATE_LONG:-0}" > "$tree/suite/environment"
 cat > "$tree/lib/systemd/system/suite.service" << 'UNIT'
 [Unit]
 After=multi-user.target

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Access control and the audit log on a three-server cluster that starts on release c34edbad and is upgraded
+# Access control and the audit log on a three-server cluster that starts on the previous release and is upgraded
 # one server at a time.
 set -u
 umask 077
@@ -7,7 +7,7 @@ E2E=qaccess
 NETLAB_API='listen = [ "127.0.0.1", "0.0.0.0" ];'
 . "$(dirname "$0")/../../lib/e2e.sh"
 dir=$NETLAB_DIR
-released=$("$root/tests/lib/released.sh" c34edbad) || exit 1
+released=$("$root/tests/lib/released.sh") || exit 1
 
 # Requests go to key server $at.
 at=1
@@ -72,7 +72,7 @@ upgrade 2
 require "all servers are upgraded" upgrade 1
 # Raft leadership moves to the primary, and changes are rejected during that transfer.
 require "the primary is the leader" netlab_wait 30 yields 'any(.nodes[]; .primary and .leader)' netlab_api 1 /v1/cluster
-require "retention can be set once the level rises" netlab_wait 30 netlab_ksctl 1 audit retention 730 128
+require "retention can be set" netlab_wait 30 netlab_ksctl 1 audit retention 730 128
 check "the release's tokens work" netlab_wait 10 prints 'alice, operator' ksctl_as alice show user
 check "its revisions are listed" cmp "$dir/history" <(history)
 check "and open" yields '.groups[0].tek.lifetime_s == 7200' api admin GET /v1/policy/revisions/2

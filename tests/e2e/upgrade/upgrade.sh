@@ -1,15 +1,13 @@
 #!/usr/bin/env bash
-# A rolling upgrade of three key servers, under traffic between an old and a new member. It starts from the release given as argument
-# (default 0a90337), or from the programs in QUORATE_OLD. While builds are mixed, both accept every change that the older level
-# supports, and a server can be downgraded. If this build has a higher level, it rises with the last server and the older build is then rejected.
-# From level 3, a second old and new member use G-IKEv2 with multicast rekeys and AES-GCM.
-# From level 4, each build rolls back the other's revisions, and members and servers are added and removed.
-# From level 5, a reserve of keys is refused until the last server is upgraded, and the old member then works with it.
-# From level 6, each build checks paths, the old one sets the reserve, and an upgraded agent uses the keys of the old one.
+# A rolling upgrade of three key servers from the previous release, or from the programs in QUORATE_OLD, loses no packet between an old
+# and a new member. A second old and new member use G-IKEv2 with multicast rekeys and AES-GCM.
+# While builds are mixed, each one changes the policy, rolls back the other's revisions, checks paths, and adds and removes members and
+# servers, and a server can be downgraded. If this build has a higher cluster level, the level rises with the last server and the older
+# build is then rejected. An upgraded agent uses the keys and the servers of the old one.
 set -u
 E2E=qup NETLAB_CROWD=10.1.17.0/24 # G1 also admits gm5.
 . "$(dirname "$0")/../../lib/e2e.sh"
-: "${QUORATE_OLD:=$("$root/tests/lib/released.sh" "${1:-0a90337}")}"
+: "${QUORATE_OLD:=$("$root/tests/lib/released.sh")}"
 [ -x "$QUORATE_OLD/ksd" ] || [ -n "${CI:-}" ] || skip "the older release could not be built"
 require "the older release is built" test -x "$QUORATE_OLD/ksd"
 NEW_BIN=$NETLAB_BIN ENROLLED_BY=$QUORATE_OLD
@@ -35,9 +33,6 @@ patch_group() { # SERVER JSON [CURL_OPTION...]; the group is $group, or G1
     netlab_in "ks$1" curl -sS --unix-socket "$NETLAB_DIR/ks$1.data/ksd.sock" -X PATCH -H 'Content-Type: application/json' -H 'If-Match: *' \
         -d "$2" "${@:3}" "http://localhost/v1/policy/groups/${group:-G1}"
 }
-gikev2_is_refused() { patch_group 3 '{"protocol": "both"}' | tee "$NETLAB_DIR/refusal" | grep -qi upgrade; }
-set_reserve() { netlab_ksctl 3 policy reserve G1 12h --yes; }
-reserve_is_refused() { ! set_reserve 2> "$NETLAB_DIR/refusal" && grep 'reserve_s.*upgrade all key servers' "$NETLAB_DIR/refusal"; }
 members_send_with_long_key() {
     local n
     for n in 1 2; do ask $n show crypto gdoi json | json_test 'any(.teks[]; .sends and .remaining_s > 43200)' || return; done
@@ -114,7 +109,7 @@ path_works() { ksctl_of "$1" path 10.1.13.2 10.1.14.2 --json | json_test '.ok an
 # administer_under LEADER FOLLOWER: these are the two builds. The follower forwards its commands to the leader.
 administer_under() {
     check "the $1 build leads" netlab_wait 20 leader_is "$1"
-    [ "$old" -lt 6 ] || check "the $2 build finds a working path between the old and the new member" netlab_wait 30 path_works "$2"
+    check "the $2 build finds a working path between the old and the new member" netlab_wait 30 path_works "$2"
     register_gm5 "$2" "$1"
     register_gm5 "$1" "$2"
     remove_gm5 "$2"
@@ -177,77 +172,55 @@ require "and one of the older build" netlab_wait 30 netlab_registered 2
 netlab_start ping h1 ping -i 0.1 192.168.14.10
 require "they talk to each other" netlab_wait 10 talk 5
 old=$(level_of 1)
-if [ "$old" -ge 3 ]; then
-    require "a G-IKEv2 group is added" netlab_wait 10 add_gikev2_group
-    start_gikev2_member 3 "$QUORATE_OLD"
-    start_gikev2_member 4 "$NEW_BIN"
-    require "its old and its new member talk" netlab_wait 30 gikev2_members_moved_from none
-    spi=$(newest_spi)
-    check "the old servers reset it" netlab_wait 10 netlab_ksctl 1 clear members G2 now
-    check "the new member accepts their multicast Delete" netlab_wait 10 has_multicast_rekeys 4 1
-fi
+require "a G-IKEv2 group is added" netlab_wait 10 add_gikev2_group
+start_gikev2_member 3 "$QUORATE_OLD"
+start_gikev2_member 4 "$NEW_BIN"
+require "its old and its new member talk" netlab_wait 30 gikev2_members_moved_from none
+spi=$(newest_spi)
+check "the old servers reset it" netlab_wait 10 netlab_ksctl 1 clear members G2 now
+check "the new member accepts their multicast Delete" netlab_wait 10 has_multicast_rekeys 4 1
 upgrade 3
 upgrade 2
 new=$(netlab_api 3 /v1/cluster | jq '.nodes[] | select(.self) | .level')
 echo "# the older build is of level $old, the newer one of level $new"
 check "with two of three upgraded the cluster is at the older level" [ "$(level_of 1) $(level_of 2) $(level_of 3)" = "$old $old $old" ]
 check "which all show of all builds" netlab_wait 5 cluster_says 2 "[.nodes[].level] | sort == ([$old, $new, $new] | sort)"
-if [ "$old" -lt 3 ]; then
-    check "G-IKEv2 is refused until the upgrade is complete" netlab_wait 10 gikev2_is_refused
-    echo "# $(jq -r .detail "$NETLAB_DIR/refusal")"
-    check "a rekey in between" netlab_wait 10 rekey_somewhere
-    netlab_wait 10 netlab_ksctl 1 cluster step-down
-else
-    check "the old server is the primary" netlab_is_primary 1
-    [ "$old" -lt 4 ] || administer_under old new
-    change_at 1 old 1
-    change_at 2 new 2
-    check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
-    check "it steps down" netlab_wait 10 netlab_ksctl 1 cluster step-down
-    check "a new server is the primary" netlab_wait 10 eval 'netlab_is_primary 2 || netlab_is_primary 3'
-    check "the G-IKEv2 members have registered again" netlab_wait 30 gikev2_members_moved_from "$spi"
-    group=G2 check "their Rekey SA is replaced" netlab_wait 10 patch_group 2 '{"kek": {"cipher": "aes128"}}' -f
-    check "the old member accepts it without AUTH_KEY" netlab_wait 30 e2e_log_at_least gm3 SA_KEK_UPDATED 1
-    heard=$(multicast_rekeys 3)
-    check "a rekey is requested under the new Rekey SA" netlab_wait 10 netlab_ksctl 2 rekey G2
-    [ "$old" -lt 4 ] || administer_under new old
-    change_at 1 old 3
-    change_at 3 new 4
-    check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
-    check "the old member verifies that rekey" netlab_wait 30 has_multicast_rekeys 3 $((heard + 1))
-    netlab_stop ksd3
-    start 3 "$QUORATE_OLD"
-    check "a downgraded server is ready" netlab_wait 20 netlab_api 3 /readyz
-    check "and has the same state hash" netlab_wait 15 netlab_same 1 2 3
-    check "no server had to rebuild its store" bash -c "! grep STORE_REBUILT $NETLAB_DIR/ksd*.log"
-    upgrade 3
-fi
-if [ "$old" = 5 ]; then
-    check "a reserve is refused until the upgrade is complete" netlab_wait 10 reserve_is_refused
-    echo "# $(< "$NETLAB_DIR/refusal")"
-elif [ "$old" -ge 6 ]; then
-    check "the old build sets a reserve" netlab_wait 10 ksctl_of old policy reserve G1 12h --yes
-    check "the old and the new member send with a key that outlasts it" netlab_wait 60 members_send_with_long_key
-    check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
-fi
+check "the old server is the primary" netlab_is_primary 1
+administer_under old new
+change_at 1 old 1
+change_at 2 new 2
+check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
+check "it steps down" netlab_wait 10 netlab_ksctl 1 cluster step-down
+check "a new server is the primary" netlab_wait 10 eval 'netlab_is_primary 2 || netlab_is_primary 3'
+check "the G-IKEv2 members have registered again" netlab_wait 30 gikev2_members_moved_from "$spi"
+group=G2 check "their Rekey SA is replaced" netlab_wait 10 patch_group 2 '{"kek": {"cipher": "aes128"}}' -f
+check "the old member accepts it without AUTH_KEY" netlab_wait 30 e2e_log_at_least gm3 SA_KEK_UPDATED 1
+heard=$(multicast_rekeys 3)
+check "a rekey is requested under the new Rekey SA" netlab_wait 10 netlab_ksctl 2 rekey G2
+administer_under new old
+change_at 1 old 3
+change_at 3 new 4
+check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
+check "the old member verifies that rekey" netlab_wait 30 has_multicast_rekeys 3 $((heard + 1))
+netlab_stop ksd3
+start 3 "$QUORATE_OLD"
+check "a downgraded server is ready" netlab_wait 20 netlab_api 3 /readyz
+check "and has the same state hash" netlab_wait 15 netlab_same 1 2 3
+check "no server had to rebuild its store" bash -c "! grep STORE_REBUILT $NETLAB_DIR/ksd*.log"
+upgrade 3
+check "the old build sets a reserve" netlab_wait 10 ksctl_of old policy reserve G1 12h --yes
+check "the old and the new member send with a key that outlasts it" netlab_wait 60 members_send_with_long_key
+check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
 upgrade 1
 for n in 1 2 3; do check "with the last one server $n is at the newer level" netlab_wait 10 cluster_says "$n" ".level == $new"; done
-if [ "$old" = 5 ]; then
-    check "the group has kept its timers" json_test '.config.tek | .lifetime_s == 7004 and .reserve_s == 0' < <(netlab_api 1 /v1/groups/G1)
-    check "a reserve is now accepted" netlab_wait 10 set_reserve
-    check "the old and the new member send with a key that outlasts it" netlab_wait 60 members_send_with_long_key
-fi
-if [ "$old" -ge 3 ]; then
-    check "the G-IKEv2 members have the current key" netlab_wait 30 gikev2_members_moved_from "$spi"
-    check "the old one has an IKE SA" netlab_wait 30 eval 'ask 3 show crypto ikev2 sa | grep -q READY'
-    reason='deleted the KEK' # by a Delete with SPI 0
-    [ "$old" -lt 4 ] || reason='deleted the (KEK|IKE SA)' # Servers delete both, and the first is logged.
-    heard=$(e2e_log_count gm3 "$reason")
-    check "the new servers reset their group" netlab_wait 10 netlab_ksctl 2 clear members G2
-    check "the old member understands the Delete" netlab_wait 30 e2e_log_at_least gm3 "$reason" $((heard + 1))
-    spi=$(newest_spi)
-    check "all its keys are deleted" netlab_wait 10 netlab_ksctl 2 clear members G2 now
-fi
+check "the G-IKEv2 members have the current key" netlab_wait 30 gikev2_members_moved_from "$spi"
+check "the old one has an IKE SA" netlab_wait 30 eval 'ask 3 show crypto ikev2 sa | grep -q READY'
+reason='deleted the (KEK|IKE SA)' # Servers delete both, and the first is logged.
+heard=$(e2e_log_count gm3 "$reason")
+check "the new servers reset their group" netlab_wait 10 netlab_ksctl 2 clear members G2
+check "the old member understands the Delete" netlab_wait 30 e2e_log_at_least gm3 "$reason" $((heard + 1))
+spi=$(newest_spi)
+check "all its keys are deleted" netlab_wait 10 netlab_ksctl 2 clear members G2 now
 check "a rekey behind it" netlab_wait 10 rekey_somewhere
 check "the three hold the same" netlab_wait 15 netlab_same 1 2 3
 seen=$(count)
@@ -268,16 +241,14 @@ check "no server reported a diverged state" bash -c "! grep STATE_DIVERGED $NETL
 netlab_stop ping INT
 tail -n 3 "$NETLAB_DIR/ping.log"
 check "no packet between the members was lost in all this" e2e_each_answered ping 50
-if [ "$old" -ge 3 ]; then # Earlier agents have no state file.
-    netlab_stop ksd1
-    check "an upgraded agent uses the servers that the old one learned" restart_gm2 "$NEW_BIN"
-    [ "$old" -lt 6 ] || check "it has used the keys of the old one" e2e_log_at_least gm2 'GM_HANDOVER.*are in use' 1
-    check "the agents read and wrote their state files" bash -c "! grep GM_STATE_FILE $NETLAB_DIR/gm*.log"
-    start 1 "$NEW_BIN"
-    check "server 1 is ready again" netlab_wait 20 netlab_api 1 /readyz
-    check "both G-IKEv2 members have registered again" netlab_wait 30 gikev2_members_moved_from "$spi"
-    check "neither has refused a rekey" bash -c "! grep GDOI_REKEY_FAILURE $NETLAB_DIR/gm[34].log"
-fi
+netlab_stop ksd1
+check "an upgraded agent uses the servers that the old one learned" restart_gm2 "$NEW_BIN"
+check "it has used the keys of the old one" e2e_log_at_least gm2 'GM_HANDOVER.*are in use' 1
+check "the agents read and wrote their state files" bash -c "! grep GM_STATE_FILE $NETLAB_DIR/gm*.log"
+start 1 "$NEW_BIN"
+check "server 1 is ready again" netlab_wait 20 netlab_api 1 /readyz
+check "both G-IKEv2 members have registered again" netlab_wait 30 gikev2_members_moved_from "$spi"
+check "neither has refused a rekey" bash -c "! grep GDOI_REKEY_FAILURE $NETLAB_DIR/gm[34].log"
 if [ "$new" -gt "$old" ]; then
     check "a server is removed" netlab_wait 15 netlab_ksctl 1 cluster remove "$(netlab_api 1 /v1/cluster | jq -r '.nodes[] | select(.address == "10.1.21.2") | .node_id')"
     netlab_stop ksd3

@@ -64,7 +64,6 @@ start_agents() { # PROGRAM [DATAPATH_SETTING]
     for i in 1 2; do
         netlab_gm_conf $i 10.1.11.2
         edit_agents "s/backend = /${2:-} &/" $i
-        [ "$subject" != baseline ] || edit_agents 's/ exempt_routing = true;//' $i # 0.6.0 rejects it.
         netlab_start gm$i gm$i "$1" -c "$NETLAB_DIR/gm$i.conf"
     done
     for i in 1 2; do netlab_wait 60 uses_xfrm "$1" $i || return; done

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Sites that learn all their routes from the provider keep their sessions through a rollout, a line flap and a reboot.
 # The ACL covers the links. Site 1 runs BGP and site 2 OSPF, both with BFD and in both families.
-# At the end, the sites peer over a shared Ethernet with release 0.6.0, and one of them is upgraded.
+# At the end, the sites peer over a shared Ethernet without exempt_routing, and one agent is restarted.
 # shellcheck source=tests/vm/guest/sites.sh
 . /suite/sites.sh
 flows=({1to2,2to1}v{4,6})
@@ -43,10 +43,10 @@ has_counted() { [ "$(wan_packets "$1")" -ge "$2" ]; }
 reset_counters() { netlab_in wan nft reset counters > /dev/null; }
 outlasts_hold_time() { netlab_wait 60 has_counted bfd $(($(wan_packets bfd) + 4 * (hold_s + 2))); }
 registered() { log_at_least "gm$1" INSTALL_POLICIES_SUCCESS 1; }
-restart_agent() { # SITE [PROGRAM]
+restart_agent() { # SITE
     netlab_stop "gm$1" USR2
     : > "$NETLAB_DIR/gm$1.log"
-    netlab_start "gm$1" "gm$1" "${2:-gm-agent}" -c "$NETLAB_DIR/gm$1.conf"
+    netlab_start "gm$1" "gm$1" gm-agent -c "$NETLAB_DIR/gm$1.conf"
     netlab_wait 60 registered "$1"
 }
 steps_to() { netlab_wait 90 ks policy mode "$1" && netlab_wait 60 prints "$2" agent 1 status && outlasts_hold_time; } # MODE STATUS
@@ -158,7 +158,7 @@ check "the agent restarts with the manual's deny entries" restart_agent 1
 check "they restore the session" netlab_wait 90 log_at_least reflector 'bgp1: State changed to up' 2
 for name in multihop reflector bird1 bird2 provider; do netlab_stop $name; done
 
-# Branches of 0.6.0 have no exempt_routing. Static routes lead to the key server.
+# Branches that were enrolled before 0.7.0 have no exempt_routing. Static routes lead to the key server.
 at gm1 'link add wan1 up type veth peer name wan1 netns q-gm2; addr add 10.2.0.1/24 dev wan1'
 at gm2 'addr add 10.2.0.2/24 dev wan1; link set wan1 up'
 edit_agents 's/ exempt_routing = true;//; s/wan = "wan0"/wan = [ "wan0", "wan1" ]/' 1 2
@@ -167,13 +167,13 @@ for i in 1 2; do
     netlab_stop "gm$i" USR2
     agent $i open &> /dev/null
     forget_keys "gm$i"
-    check "site $i: release 0.6.0 registers" restart_agent $i /suite/gm-agent-released
+    check "site $i: the agent registers without exempt_routing" restart_agent $i
     start_bird "peer$i" "gm$i" "10.2.0.$i" "protocol bgp { local as 6500$i; neighbor 10.2.0.$((3 - i)) as 6500$((3 - i)); $bgp ipv4 { import none; export none; }; }"
 done
 check "the two branches peer" netlab_wait 30 log_at_least peer2 'bgp1: State changed to up' 1
 netlab_in gm2 nft 'table ip peering { counter keepalives {}; chain in { type filter hook input priority 0; meta ipsec exists meta l4proto 6 counter name keepalives; }; }'
 has_received() { netlab_in gm2 nft list counter ip peering keepalives | awk -v least="$1" '$1 == "packets" { exit $2 < least }'; }
-check "site 1 is upgraded" restart_agent 1
+check "the agent of site 1 restarts" restart_agent 1
 netlab_in gm2 nft reset counters > /dev/null
 check "the session stays encrypted beyond its hold time" netlab_wait 60 has_received $((2 * hold_s))
 check "it was never dropped" not grep 'bgp1: State changed to \(stop\|flush\|down\)' "$NETLAB_DIR"/peer[12].log

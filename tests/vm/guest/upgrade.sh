@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# upgrade.sh - two xfrm sites are upgraded from a release (tests/vm/run.sh) while their hosts and routers send over IPv4 and IPv6.
+# upgrade.sh - two xfrm sites are upgraded from the previous release while their hosts and routers send over IPv4 and IPv6.
 # Site 1 reaches the key server, and site 2 does not. tests/vm/services/upgrade.sh covers dpkg and systemd.
 . /suite/sites.sh
 # For "stream", sites 3 and 4 are routers 1 and 2 themselves. Their sockets are unbound.
@@ -53,7 +53,7 @@ acl "$permit6"
 netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
 for i in 1 2; do
     ln -s q-gm$i /run/netns/q-h$((i + 2))
-    at gm$i "route add fd00::/16 via 2001:db8:$i::1 src fd00:$i::1" # The releases select a source address only for IPv4.
+    at gm$i "route add fd00::/16 via 2001:db8:$i::1 src fd00:$i::1"
     # The guard has more rules on a router with NAT.
     check "site $i masquerades other traffic" netlab_in gm$i nft 'table ip nat {
         chain postrouting { type nat hook postrouting priority 100; oifname wan0 ip daddr != 192.168.0.0/16 masquerade; }
@@ -83,10 +83,9 @@ check "site 1: it uses xfrm" netlab_wait 10 uses_xfrm 1
 check_traffic "upgrade"
 
 at wan 'route add blackhole 10.1.11.2'
-released_handover=$(find "$NETLAB_DIR" -name gm2.sock.keys) # Releases before 0.6.0 leave none.
 start_traffic 5
 upgrade 2
-[ -z "$released_handover" ] || check "site 2: it uses the release's handover" log_at_least gm2 'GM_HANDOVER.*are in use' 1
+check "site 2: it uses the release's handover" log_at_least gm2 'GM_HANDOVER.*are in use' 1
 check "site 2: it tries to register" netlab_wait 10 log_at_least gm2 GM_CM_ATTACH 1
 check_traffic "upgrade without key servers"
 

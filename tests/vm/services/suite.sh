@@ -11,7 +11,6 @@ group=$(sed -n '/^    {/,/^    }/p' "$NETLAB_DIR/ksd1.conf")
 sed -i '$d' "$NETLAB_DIR/ksd1.conf"
 for i in 3 4; do sed "s/G1/G$i/; s/3333/$i/; s#members = .*#members = [ \"10.0.0.0/8\" ];#" <<< ", $group"; done >> "$NETLAB_DIR/ksd1.conf"
 echo '); cluster = { listen = "10.1.11.2"; };' >> "$NETLAB_DIR/ksd1.conf"
-acl '{ src = "10.1.13.0/24"; dst = "10.1.13.0/24"; }' # for upgrade.sh
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
 unit=gm-agent.service
 for name in gm-agent{,-closed}{,@}; do
@@ -111,6 +110,6 @@ left() { gm1 ip xfrm state; gm1 ip xfrm policy; gm1 nft list ruleset; }
 check "nothing of it is left" [ -z "$(left)" ]
 check "nor are keys for a restart" not compgen -G '/run/quorate/*.keys'
 check "the branch talks in clear" [ "$(seen wan gm1 'src net 192.168.13.0/24 and not ip proto 50' try_ping)" -gt 0 ]
-[ ! -e /suite/f5960a88 ] || . /suite/upgrade.sh
+[ ! -e /suite/previous.deb ] || . /suite/upgrade.sh
 [ "$failed" = 0 ] || journalctl -u 'gm-agent*' -n 60 --no-pager
 suite_end
