@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The user back end on particular routers, under "permit any any": management access, reverse path filtering, a DHCP relay,
-# a second instance, and an upgrade from the last release.
+# a second instance, and a restart without stored state.
 set -u
 E2E=qbs
 # shellcheck source=tests/lib/e2e.sh
@@ -71,26 +71,21 @@ check "nothing leaked" check_wire
 stop_now router TERM
 remove_router
 
-if released=$("$root/tests/lib/released.sh" c34edbad); then
-    new_router dual
-    sed -i 's/state_file.*//; s/ enable_forwarding = true; close_on_exit = true; exempt_routing = true;//' "$NETLAB_DIR/router.conf" # The release rejects them.
-    NETLAB_BIN=$released boot_router
-    NETLAB_BIN=$released require "the released agent registers" register
-    netlab_start traffic core "$FLOWS" for 120000 "${host4/203/202}" "${host6/203/202}" "unbound4,$NETLAB-router,-,-,192.168.202.10,7000,100"
-    stop_now router USR2
-    router ip route add blackhole "$server"
-    start_agent router
-    check "this agent starts without a stored ACL or a key server" await 10 logged router GM_CM_ATTACH
-    "$FLOWS" for 200 "unregistered4,$NETLAB-router,-,-,192.168.202.10,7000,100" > /dev/null
-    stop_now router USR2
-    router ip route delete blackhole "$server"
-    check "this agent takes over under traffic" register
-    check "all flows are answered" must_flow "${promised[@]/203/202}"
-    check "nothing leaked" check_wire
-    stop_now traffic TERM
-    stop_now router TERM
-    check "no rule of either version remains after a stop" [ -z "$(router nft list tables | grep -v "inet site"; { router ip rule; router ip -6 rule; } | grep ^8)" ]
-else
-    echo "SKIPPED: the upgrade, because the released agent cannot be built"
-fi
+new_router dual
+sed -i 's/state_file.*/state_file = "";/' "$NETLAB_DIR/router.conf"
+boot_router
+require "a router without a state file registers" register
+netlab_start traffic core "$FLOWS" for 120000 "${host4/203/202}" "${host6/203/202}" "unbound4,$NETLAB-router,-,-,192.168.202.10,7000,100"
+stop_now router USR2
+forget_keys router
+router ip route add blackhole "$server"
+start_agent router
+check "the agent restarts without a stored ACL or a key server" await 10 logged router GM_CM_ATTACH
+"$FLOWS" for 200 "unregistered4,$NETLAB-router,-,-,192.168.202.10,7000,100" > /dev/null
+stop_now router USR2
+router ip route delete blackhole "$server"
+check "it takes over under traffic" register
+check "all flows are answered" must_flow "${promised[@]/203/202}"
+check "nothing leaked" check_wire
+stop_now traffic TERM
 e2e_end

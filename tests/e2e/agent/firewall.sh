@@ -147,7 +147,7 @@ check "explain still names the rule in time" grep 'the firewall drops ESP' <(ask
 check "a status query does not inspect the firewall" output_lacks firewall ask show crypto gdoi
 check "nftables: the lines are good" apply nftables
 mended nftables
-# The manual of release f5960a88 gave these rules, and called it harmless to drop cleartext between lan0 and wan0.
+# Sites that keep the user backend may have only these rules, which drop cleartext between lan0 and wan0.
 gm1 nft -f - << 'NFT'
 flush table inet filter
 insert rule inet filter input iifname wan0 udp dport 848 accept
@@ -156,7 +156,7 @@ insert rule inet filter forward iifname lan0 oifname gdoi0 accept
 insert rule inet filter forward iifname gdoi0 oifname lan0 accept
 insert rule ip nat postrouting oifname wan0 meta l4proto esp accept
 NFT
-check "nftables: the rules of release f5960a88 alone carry protected traffic" ping_h2
+check "nftables: the rules for the user backend alone carry protected traffic" ping_h2
 gm1 nft delete table inet filter
 gm1 nft delete table ip nat
 

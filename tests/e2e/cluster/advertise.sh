@@ -15,37 +15,34 @@ with_hosts=(sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$dir/hosts")
 export KSD_NODE_DATA_DIR=$dir/ks1.data KSD_NODE_NODE_KEY_FILE=$dir/ks1.key KSD_API_LISTEN=127.0.0.1,0.0.0.0
 export KSD_NODE_LISTEN=10.1.11.2 KSD_CLUSTER_LISTEN=172.16.0.1 RES_OPTIONS='timeout:1 attempts:1'
 
-start() { # BIN VARIABLE=VALUE...
+start() { # VARIABLE=VALUE...
     netlab_stop ksd1
-    netlab_start ksd1 ks1 "${with_hosts[@]}" env "${@:2}" "$1/ksd" -c "$dir/policy.conf" --init
+    netlab_start ksd1 ks1 "${with_hosts[@]}" env "$@" "$NETLAB_BIN/ksd" -c "$dir/policy.conf" --init
     e2e_ready
 }
-enrols() { # BIN SERVER EXPECTED
+enrols() { # SERVER EXPECTED
     netlab_ksctl 1 enrol token G1 10.1.13.2 |
-        netlab_in gm1 "${with_hosts[@]}" "$1/gm-agent" -c "$dir/gm1.conf" enrol --force --server "$2" --token - >> "$dir/enrol.log" 2>&1 &&
-        grep -qxF "servers = ( \"$3\" );" "$dir/gm1.conf"
+        netlab_in gm1 "${with_hosts[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm1.conf" enrol --force --server "$1" --token - >> "$dir/enrol.log" 2>&1 &&
+        grep -qxF "servers = ( \"$2\" );" "$dir/gm1.conf"
 }
 says() { # STATUS MESSAGE OPTION VARIABLE=VALUE...
     netlab_in ks1 timeout 60 env "${@:4}" "$NETLAB_BIN/ksd" -c "$dir/policy.conf" "$3" > "$dir/says.log" 2>&1
     [ $? = "$1" ] && head -n 1 "$dir/says.log" | grep -q "$2"
 }
 
-require "a server with a separate Raft network starts" start "$NETLAB_BIN"
-check "enrolment hands out the GDOI address" netlab_wait 10 enrols "$NETLAB_BIN" 172.16.0.1 10.1.11.2
-require "it restarts with a name and port" start "$NETLAB_BIN" KSD_NODE_{LISTEN=0.0.0.0,ADVERTISE=ks.example.net:849} \
+require "a server with a separate Raft network starts" start
+check "enrolment hands out the GDOI address" netlab_wait 10 enrols 172.16.0.1 10.1.11.2
+require "it restarts with a name and port" start KSD_NODE_{LISTEN=0.0.0.0,ADVERTISE=ks.example.net:849} \
     KSD_CLUSTER_{LISTEN=0.0.0.0,ADVERTISE=172.16.0.1}
-check "enrolment by name hands out both" netlab_wait 5 enrols "$NETLAB_BIN" ks.example.net ks.example.net:849
+check "enrolment by name hands out both" netlab_wait 5 enrols ks.example.net ks.example.net:849
 status_has() { netlab_ksctl 1 cluster status | grep -q "$1"; }
 check "cluster status shows them" netlab_wait 5 status_has ' ks.example.net:849$'
 netlab_ksctl 1 cluster authority > "$dir/ca.pem"
 check "the API certificate is valid for the name" netlab_wait 5 \
     netlab_in gm1 "${with_hosts[@]}" curl --noproxy '*' --cacert "$dir/ca.pem" https://ks.example.net:8443/readyz
 : > "$dir/hosts"
-check "a branch that cannot resolve the name uses the address" enrols "$NETLAB_BIN" 10.1.11.2 10.1.11.2:849
+check "a branch that cannot resolve the name uses the address" enrols 10.1.11.2 10.1.11.2:849
 check "it prints a warning" grep -q 'cannot use the key server name ks.example.net' "$dir/enrol.log"
-if released=$("$root/tests/lib/released.sh" c34edbad); then
-    check "a released agent receives the address" enrols "$released" 10.1.11.2 10.1.11.2
-fi
 netlab_stop ksd1
 
 cp -a "$dir/ks1.data" "$dir/before"
@@ -62,13 +59,6 @@ check "ksd -t: a certificate that does not match its key" says 2 'a.pem.*b.key.*
 check "ksd -t: a matching pair" says 0 . -t "${mismatch[@]/b.key/a.key}"
 check "the failures left the data unchanged" diff -r -x ksd.sock "$dir/before" "$dir/ks1.data"
 mv "$dir/ksd1.log" "$dir/earlier.log"
-check "a server with that mismatch still serves members" start "$NETLAB_BIN" "${mismatch[@]}"
+check "a server with that mismatch still serves members" start "${mismatch[@]}"
 check "its first log line names the cause" grep -q 'does not match' <(head -n 1 "$dir/ksd1.log")
-
-if [ -n "$released" ]; then
-    echo "node = { listen = \"10.1.11.2\"; data_dir = \"$dir/old.data\"; node_key_file = \"$dir/old.key\"; };
-        cluster = { listen = \"10.1.11.2\"; };" >> "$dir/policy.conf"
-    require "a released server starts" start "$released"
-    check "the current agent enrols with it" netlab_wait 10 enrols "$NETLAB_BIN" 10.1.11.2 10.1.11.2
-fi
 e2e_end

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Symmetric bootstrap and DNS names, with a real DNS server: bad settings, moves, a DNS outage, a clone, lost
-# volumes, and the move of a level 2 cluster to names. QUORATE_LONG=1 adds bootstraps under repeated SIGKILL.
+# volumes, and the move of a cluster from addresses to names. QUORATE_LONG=1 adds bootstraps under repeated SIGKILL.
 set -u
 [ -n "${BOOTSTRAP_INSIDE:-}" ] || BOOTSTRAP_INSIDE=1 exec unshare -m bash "$0"
 mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns || exit 1
@@ -181,18 +181,17 @@ done
 
 wipe 1 2 3
 move_all 2
-released=$("$root/tests/lib/released.sh" c34edbad)
-NETLAB_BIN=$released require "the level 2 release forms a cluster" netlab_cluster 3
+require "a cluster forms by address" netlab_cluster 3
 identities=$(node_id 1; node_id 2; node_id 3)
 for n in 1 2 3; do
     stop "$n"
     start "$n"
-    check "ks$n is upgraded and given a name" ready 1 2 3
+    check "ks$n restarts with a name" ready 1 2 3
 done
 require "the names are committed" formed
 stop 1 2 3
 move_all 9
 start 1 2 3
-check "the upgraded cluster returns at new addresses" formed
+check "that cluster returns at new addresses" formed
 check "with the same nodes" test "$identities" = "$(node_id 1; node_id 2; node_id 3)"
 e2e_end

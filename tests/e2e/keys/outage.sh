@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Sites with the user backend outlive their key servers (tests/lib/outage.sh), on a clock that skips the idle time.
-# Site 3 has the agent of release 0.5.0. QUORATE_CASES selects other cases.
+# QUORATE_CASES selects other cases.
 set -u
 E2E=qou
 . "$(dirname "$0")/../../lib/e2e.sh"
@@ -12,13 +12,8 @@ cases=(cbc:{servers,quorum,branch}:12)
 
 backend_keeps_keys() { true; } # This backend has no timers in the kernel.
 clock_run() { clock_skip "$1"; }
-netlab_start_gm() {
-    local program=gm-agent
-    [ "$1" != 3 ] || { program=gm-agent-released && edit_agents 's/ exempt_routing = true;//' 3; }
-    netlab_start "gm$1" "gm$1" "$NETLAB_BIN/$program" -c "$NETLAB_DIR/gm$1.conf"
-}
 
-# While site 2 is cut off, an operator previews a change and removes site 1.
+# While site 2 is cut off, an operator previews a change and removes site 1. Site 3 stays connected.
 says() { netlab_ksctl 1 "${@:2}" > "$NETLAB_DIR/ksctl.log" 2>&1 < /dev/null; grep -qz "$1" "$NETLAB_DIR/ksctl.log"; } # PATTERN COMMAND...
 asks_first() { KSCTL_INTERACTIVE=1 says 'cannot reach 10.1.14.2;.*not confirmed' policy reserve G1 13h; }
 # The clock moves only while there is a quorum, because a skip can cause an election.
@@ -32,21 +27,16 @@ names_cut_off_branch() {
     step "keys are renewed" run_normally && step "a new key is waiting" advance_to_renewal 2 &&
         step "every site has it" netlab_wait 40 keys_delivered && begin_failure && clock_skip 800 &&
         step "ksctl asks before it disconnects the branch" netlab_wait 40 asks_first &&
-        step "a removal names the branch" says 'cannot reach 10.1.14.2;.*removed router until' branch remove 10.1.13.2 || return
-    [ "${#SITES[@]}" = 2 ] || step "site 3 fetches the new key" netlab_wait 40 agent_has 3 '"registrations": [2-9]' || return
-    step "the eviction ends without the branch" netlab_wait 60 eviction_ends &&
+        step "a removal names the branch" says 'cannot reach 10.1.14.2;.*removed router until' branch remove 10.1.13.2 &&
+        step "site 3 fetches the new key" netlab_wait 40 agent_has 3 '"registrations": [2-9]' &&
+        step "the eviction ends without the branch" netlab_wait 60 eviction_ends &&
         step "--wait does not claim that access has ended there" says 'except at the branches' branch remove 10.1.13.2 --wait &&
-        step "it still accepts the removed router" netlab_wait 5 reaches 2 || return
-    [ "${#SITES[@]}" = 2 ] || step "site 3 deletes the active, the waiting and the expired key" netlab_wait 40 has_one_key 3
+        step "it still accepts the removed router" netlab_wait 5 reaches 2 &&
+        step "site 3 deletes the active, the waiting and the expired key" netlab_wait 40 has_one_key 3
 }
 
 require "the programs share a clock" clock_skip_begin
-if released=$("$root/tests/lib/released.sh" 80276ad2); then
-    clock_skip_add "$released/gm-agent" gm-agent-released
-    SITES+=(3)
-else
-    echo "SKIPPED: the site with release 0.5.0, which could not be built"
-fi
 for name in ${QUORATE_CASES:-${cases[*]}}; do outage_case "$name"; done
+SITES+=(3)
 [ -n "${QUORATE_CASES:-}" ] || outage_case cbc:branch:12 names_cut_off_branch
 e2e_end

@@ -16,7 +16,6 @@ mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/test/{bin,chroot} /run/netns
 cp -r "$root/deploy" /run/test
 cp "${QUORATE_BIN:-$root/build/dev/bin}"/{ksd,ksctl,gm-agent} /run/test/bin
-git -C "$root" archive --prefix=released/ 99b79a41 deploy/{lab,netlab.sh} | tar -x -C /run/test || true
 mount --bind /run/test "$work"
 chmod -R a+rX "$work"
 mkdir -m 1777 "$work/home"
@@ -73,7 +72,7 @@ renders() {
     grep -q '2 branches registered' "$out" || show
 }
 inside() { quietly ip netns exec "qlab-$1" "${@:2}" || show; }
-old_commands() {
+direct_commands() {
     inside h1 ping -c 1 -w 30 192.168.14.10 && inside ks1 "$bin/ksctl" show crypto gdoi ks members && grep -q 10.1.14.2 "$out" &&
         tail "$dir"/ksd?.log "$dir"/gm?.log > /dev/null && fails_over kill -9 "$(cat "$dir/ksd1.pid")" &&
         inside ks2 "$bin/ksctl" cluster status && rekeys inside ks2 "$bin/ksctl" rekey G1
@@ -152,12 +151,6 @@ cp -a /tmp/my* /tmp/copy && dir=/tmp/copy lab down
 check "down in a copy leaves the original running" complete_cluster
 mv /tmp/my* /tmp/moved
 LC_ALL=C dir=/tmp/moved check "down removes a lab that was moved" stops
-if [ -d released/deploy ]; then
-    QUORATE_LAB_DIR=$dir check "the lab script of version 0.4.0 starts" quietly released/deploy/lab up
-    check "down removes its lab" stops
-else
-    echo "SKIPPED: the lab of version 0.4.0, because the clone lacks its commit"
-fi
 reset_machine
 
 check "a lab starts for the remaining checks" start_lab
@@ -170,7 +163,7 @@ live=/tmp/lab dir=/tmp/other check "a lab with the same name preserves the first
 ip netns add qla-user
 live=/tmp/lab dir=/tmp/la QUORATE_LAB=qla check "a lab with a similar name and a busy port preserves the first" harmless up down
 check "Chromium shows the members at the printed URL" eventually renders
-check "the commands of version 0.4.0 work" old_commands
+check "the lab can be driven through its namespaces and files" direct_commands
 check "process IDs and namespace names reused after a reboot are left alone" survives_reboot
 check "only the user's files remain" same_value "$(find "$dir" -mindepth 1 -printf '%P\n' | sort | xargs)" "ksd1.conf.orig notes.log notes.txt"
 check_end

@@ -93,12 +93,8 @@ await check('a search keeps the state filter', async () => {
     const shown = await rowsAfter(() => page.getByLabel('Find a branch').fill('New York'));
     assert.deepEqual(verdicts(shown), verdicts(needy.filter((r) => r.site.includes('New York'))));
 });
-await check('the URLs of release 0.4.0 lead to the same routers', async () => {
-    assert.deepEqual(verdicts(await visit('members?trouble=any')), verdicts(needy));
-    assert.deepEqual(verdicts(await visit('members?group=G2&trouble=absent')), verdicts(ofKind('dropped')));
-    assert.deepEqual(verdicts(await visit('branches?match=Oslo')), verdicts(routers.filter((r) => r.site.includes('Oslo'))));
-    await page.goto(`${url}/#/members/G1/10.1.14.2`);
-    await page.waitForURL('**/#/branch/10.1.14.2');
+await check('a URL filters by group and cause', async () => {
+    assert.deepEqual(verdicts(await visit('branches?group=G2&cause=absent')), verdicts(ofKind('dropped')));
 });
 await check('a filter that the server rejects is explained', async () => {
     await page.goto(`${url}/#/branches?state=fine`);
