@@ -165,7 +165,7 @@ def paths(size, seconds):
         lab.let_pass(105)  # The neighbours are reporting the silence, and the servers are waking the failed sites.
         figure("seconds to deliver a rekey to the surviving half", delivery_s(len(living)))
         lab.let_pass(failed + 180 - time.monotonic())
-    unreachable = listed("cause=unreachable") if good_paths else set()  # An older build lacks this cause.
+    unreachable = listed("cause=unreachable")
     figure("after 3 minutes: failed sites shown as unreachable", len(unreachable - living))
     figure("after 3 minutes: failed sites shown as no-report", len(listed("cause=no-report") - living))
     figure("after 3 minutes: surviving sites not shown as healthy", len(living - listed("state=healthy")))

@@ -12,7 +12,7 @@ clock_skip_begin() {
     for program in "$NETLAB_BIN"/*; do clock_skip_add "$program" "${program##*/}" || return; done
     NETLAB_BIN=$clock_dir
 }
-# clock_skip_add PROGRAM NAME: adds another program to NETLAB_BIN.
+# clock_skip_add PROGRAM NAME: installs a wrapper that runs the program on the shared clock.
 clock_skip_add() {
     printf '#!/bin/bash\nCLOCK_SKIP=%q LD_PRELOAD=%q ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 exec %q "$@"\n' \
         "$clock_dir/skipped" "$clock_dir/skip.so" "$1" | install /dev/stdin "$clock_dir/$2"
