@@ -1,10 +1,10 @@
 #include "api/route.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "api/handlers/handlers.h"
 #include "api/http/body_limits.h"
+#include "base/text/text_append.h"
 
 struct route {
     enum method method;
@@ -48,8 +48,7 @@ const char *method_name(enum method method)
 static void add_allowed(char allow[REPLY_ALLOW_MAX], enum method method)
 {
     const char *word = method == METHOD_GET ? "GET, HEAD" : method_name(method);
-    size_t len = strlen(allow);
-    snprintf(allow + len, REPLY_ALLOW_MAX - len, "%s%s", len > 0 ? ", " : "", word);
+    text_append(allow, REPLY_ALLOW_MAX, "%s%s", allow[0] != '\0' ? ", " : "", word);
 }
 
 static const struct route *find_route(struct call *call, char allow[REPLY_ALLOW_MAX])

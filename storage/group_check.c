@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "base/text/text_append.h"
 #include "proto/wire/isakmp_header.h"
 #include "storage/group_setting.h"
 
@@ -32,12 +33,10 @@ const char *group_edits_for_routers(const struct group_config *c, char out[ROUTE
         {c->ack != KEK_ACK_NONE, "set kek.ack = \"none\""},
         {c->replay_window_ms != 0, "delete the replay section"},
     };
-    size_t len = 0;
     out[0] = '\0';
     for (size_t i = 0; i < ARRAY_LEN(edits); i++)
         if (edits[i].is_needed)
-            len += (size_t)snprintf(out + len, ROUTER_EDITS_MAX - len, "%s%s", len > 0 ? ", " : "",
-                                    edits[i].text);
+            text_append(out, ROUTER_EDITS_MAX, "%s%s", out[0] != '\0' ? ", " : "", edits[i].text);
     return out;
 }
 

@@ -1,7 +1,6 @@
 #include "storage/reset_cause.h"
 
-#include <stdio.h>
-#include <string.h>
+#include "base/text/text_append.h"
 
 const char *reset_causes_format(uint32_t causes, char out[RESET_CAUSES_TEXT_MAX])
 {
@@ -11,11 +10,9 @@ const char *reset_causes_format(uint32_t causes, char out[RESET_CAUSES_TEXT_MAX]
 #undef RESET_CAUSE
     };
     out[0] = '\0';
-    for (unsigned cause = 0; cause < RESET_CAUSE_COUNT; cause++) {
-        size_t len = strlen(out);
+    for (unsigned cause = 0; cause < RESET_CAUSE_COUNT; cause++)
         if (causes & 1U << cause)
-            snprintf(out + len, RESET_CAUSES_TEXT_MAX - len, "%s%s", len > 0 ? "; " : "", texts[cause]);
-    }
+            text_append(out, RESET_CAUSES_TEXT_MAX, "%s%s", out[0] != '\0' ? "; " : "", texts[cause]);
     return out;
 }
 

@@ -1,11 +1,11 @@
 /* handlers_access.c - who uses this API: tokens, and who asks now. */
-#include <stdio.h>
 #include <string.h>
 
 #include "api/handlers/handlers.h"
 #include "api/http/api_calendar.h"
 #include "api/view/view.h"
 #include "base/text/hex.h"
+#include "base/text/text_append.h"
 #include "cluster/certs/certs.h"
 #include "cluster/state/ks_rows.h"
 #include "storage/record_rollover.h"
@@ -56,8 +56,7 @@ static err_t append_ca(const struct ca_record *ca, char text[CERT_PEM_MAX])
     if (err != E_OK)
         return err;
     cert_fingerprint(cert, print);
-    snprintf(text + strlen(text), CERT_PEM_MAX - strlen(text), "SHA-256 %s\n",
-             hex_text(digits, print, sizeof(print)));
+    text_append(text, CERT_PEM_MAX, "SHA-256 %s\n", hex_text(digits, print, sizeof(print)));
     err = cert_pem(cert, text + strlen(text), CERT_PEM_MAX - strlen(text));
     cert_free(cert);
     return err;

@@ -10,6 +10,7 @@
 #include "api/health/health_internal.h"
 #include "api/http/api_calendar.h"
 #include "api/view/view.h"
+#include "base/text/text_append.h"
 
 enum { OBSERVATION_SKEW_MS = 1000 }; /* between a registration and the observation that it causes */
 enum { CATCH_UP_S = 90 };            /* A member that lacks a rekey has registered, or has reported again. */
@@ -321,10 +322,9 @@ void health_judge_superseded(struct health_verdict *verdict)
 void health_name_successor(struct health_verdict *verdict, const struct identity *successor)
 {
     char name[ID_TEXT_MAX];
-    const size_t len = strlen(verdict->reason);
-    snprintf(verdict->reason + len, sizeof(verdict->reason) - len,
-             "; %.64s now registers from its address, so remove this branch if it was replaced",
-             identity_format(successor, name));
+    text_append(verdict->reason, sizeof(verdict->reason),
+                "; %.64s now registers from its address, so remove this branch if it was replaced",
+                identity_format(successor, name));
 }
 
 /* A router that is not a member is best described by its failed attempts to become one. */

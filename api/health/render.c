@@ -5,6 +5,7 @@
 #include "api/http/api_calendar.h"
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
+#include "base/text/text_append.h"
 
 enum { NETWORK_BITS_MIN = 8, EXTENT_MAX = 160 };
 
@@ -39,13 +40,11 @@ static json_t *network_json(const struct health_problem *problem)
 static void add_extent(char out[EXTENT_MAX], size_t count, size_t total, const char *singular,
                        const char *plural)
 {
-    const size_t len = strlen(out);
+    const char *comma = out[0] != '\0' ? ", " : "";
     if (count > 0 && total > 0)
-        snprintf(out + len, EXTENT_MAX - len, "%s%zu of %zu %s", len > 0 ? ", " : "", count, total,
-                 total == 1 ? singular : plural);
+        text_append(out, EXTENT_MAX, "%s%zu of %zu %s", comma, count, total, total == 1 ? singular : plural);
     else if (count > 0)
-        snprintf(out + len, EXTENT_MAX - len, "%s%zu %s", len > 0 ? ", " : "", count,
-                 count == 1 ? singular : plural);
+        text_append(out, EXTENT_MAX, "%s%zu %s", comma, count, count == 1 ? singular : plural);
 }
 
 static size_t count_in_scope(const struct health_group *group, enum health_scope scope)

@@ -1,10 +1,10 @@
 #include "api/http/body_scan.h"
 
 #include <ctype.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/text/hex.h"
+#include "base/text/text_append.h"
 
 enum { NAME_SHOWN_MAX = 48 };
 
@@ -66,13 +66,12 @@ static void format_place(const struct scan *s, size_t depth, char out[BODY_TEXT_
 {
     out[0] = '\0';
     for (const struct frame *frame = s->frames; frame < s->frames + depth; frame++) {
-        size_t len = strlen(out);
         struct bytes name = bytes_slice(frame->name, 0, NAME_SHOWN_MAX);
         if (frame->is_object)
-            snprintf(out + len, BODY_TEXT_MAX - len, "%s%.*s", len > 0 ? "." : "", (int)name.len,
-                     name.len > 0 ? (const char *)name.data : "");
+            text_append(out, BODY_TEXT_MAX, "%s%.*s", out[0] != '\0' ? "." : "", (int)name.len,
+                        name.len > 0 ? (const char *)name.data : "");
         else
-            snprintf(out + len, BODY_TEXT_MAX - len, "[%u]", frame->entries - 1);
+            text_append(out, BODY_TEXT_MAX, "[%u]", frame->entries - 1);
     }
     for (char *c = out; *c != '\0'; c++)
         if ((uint8_t)*c < ' ' || (uint8_t)*c > '~')

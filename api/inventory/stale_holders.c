@@ -1,9 +1,9 @@
 #include "api/inventory/stale_holders.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "api/view/view.h"
+#include "base/text/text_append.h"
 #include "cluster/access/certificate.h"
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_rows.h"
@@ -43,10 +43,9 @@ static void check_crls(const struct stale_holders *s, struct health *health,
 static void add(struct stale_holders *s, const struct identity *identity)
 {
     char text[ID_TEXT_MAX];
-    size_t len = strlen(s->names);
     if (s->count++ < STALE_NAMED_MAX)
-        snprintf(s->names + len, sizeof(s->names) - len, "%s%s", len > 0 ? ", " : "",
-                 identity_format(identity, text));
+        text_append(s->names, sizeof(s->names), "%s%s", s->names[0] != '\0' ? ", " : "",
+                    identity_format(identity, text));
 }
 
 void stale_holders_add_member(struct stale_holders *s, const struct member_record *member,

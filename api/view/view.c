@@ -7,6 +7,7 @@
 #include "api/http/api_calendar.h"
 #include "api/http/request.h"
 #include "base/event.h"
+#include "base/text/text_append.h"
 
 json_t *view_time(uint64_t ms)
 {
@@ -39,9 +40,9 @@ json_t *view_text(const char *text)
 json_t *view_hex(const uint8_t *data, size_t len, const char *prefix)
 {
     char text[HEX_ID_TEXT_MAX];
-    int at = snprintf(text, sizeof(text), "%s", prefix);
+    snprintf(text, sizeof(text), "%s", prefix);
     for (size_t i = 0; i < len && i < KEK_SPI_LEN; i++)
-        at += snprintf(text + at, sizeof(text) - (size_t)at, "%02X", data[i]);
+        text_append(text, sizeof(text), "%02X", data[i]);
     return json_string(text);
 }
 

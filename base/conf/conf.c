@@ -11,6 +11,7 @@
 #include "base/ignore.h"
 #include "base/text/ip_port.h"
 #include "base/text/ip_protocol.h"
+#include "base/text/text_append.h"
 
 enum {
     CONF_WORDS_TEXT_MAX = 320,
@@ -75,10 +76,9 @@ static const char *path_of(const config_setting_t *setting, char out[CONF_PLACE_
 /* "a", "b" or "c" -> one text, cut when too long. */
 static const char *join(const char *const *words, char out[CONF_WORDS_TEXT_MAX])
 {
-    size_t len = 0;
     out[0] = '\0';
-    for (size_t i = 0; words[i] != NULL && len < CONF_WORDS_TEXT_MAX; i++)
-        len += (size_t)snprintf(out + len, CONF_WORDS_TEXT_MAX - len, "%s%s", i == 0 ? "" : ", ", words[i]);
+    for (size_t i = 0; words[i] != NULL; i++)
+        text_append(out, CONF_WORDS_TEXT_MAX, "%s%s", i == 0 ? "" : ", ", words[i]);
     return out;
 }
 

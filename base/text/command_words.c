@@ -4,6 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/text/text_append.h"
+
 enum { NEAR_MAX = 2 /* slips in a word that is taken for another */ };
 
 /* Which commands the words so far may become. */
@@ -120,8 +122,7 @@ size_t command_fitting_words(const char *synopsis, char *const *typed, size_t co
 
 static void add(char said[COMMAND_SAID_MAX], const char *text)
 {
-    size_t len = strlen(said);
-    snprintf(said + len, COMMAND_SAID_MAX - len, "%s", text);
+    text_append(said, COMMAND_SAID_MAX, "%s", text);
 }
 
 /* Each word once that stands there in a live command and fits what was typed so well: "a, b or c". */

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/text/text_append.h"
 #include "base/trail/debug_state.h"
 
 enum { WORD_MAX = 12 };
@@ -103,15 +104,13 @@ static err_t set_levels(struct debug_state *state, struct words *w, bool on, uns
     for (int i = 0; i < SUBJECT_COUNT; i++)
         if ((subjects >> i & 1) != 0)
             state->levels[i] = on ? bits : state->levels[i] & ~bits;
-    size_t len = 0;
-    if (debug_is_on(state)) {
+    said[0] = '\0';
+    if (debug_is_on(state))
         debug_text(state, side, said, DEBUG_SAID_MAX);
-        len = strlen(said);
-    }
     if (on)
-        snprintf(said + len, DEBUG_SAID_MAX - len,
-                 "Debug output is logged for %u minutes. Use undebug all to stop it.\n", *minutes);
-    else if (len == 0)
+        text_append(said, DEBUG_SAID_MAX,
+                    "Debug output is logged for %u minutes. Use undebug all to stop it.\n", *minutes);
+    else if (said[0] == '\0')
         snprintf(said, DEBUG_SAID_MAX, "Debugging has been turned off\n");
     return E_OK;
 }
@@ -234,15 +233,6 @@ bool debug_is_on(const struct debug_state *state)
     return any != 0;
 }
 
-__attribute__((format(printf, 3, 4))) static void add(char *out, size_t size, const char *format, ...)
-{
-    size_t len = strlen(out);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(out + len, size - len, format, args);
-    va_end(args);
-}
-
 void debug_text(const struct debug_state *state, enum debug_side side, char *out, size_t size)
 {
     out[0] = '\0';
@@ -250,17 +240,17 @@ void debug_text(const struct debug_state *state, enum debug_side side, char *out
         if (state->levels[i] == 0)
             continue;
         if (i == SUBJECT_ISAKMP)
-            add(out, size, "Crypto ISAKMP Debug level: (");
+            text_append(out, size, "Crypto ISAKMP Debug level: (");
         else
-            add(out, size, "GDOI %s %s Debug level: (", side == DEBUG_KS ? "Key Server" : "Group Member",
-                feature_titles[i]);
+            text_append(out, size, "GDOI %s %s Debug level: (",
+                        side == DEBUG_KS ? "Key Server" : "Group Member", feature_titles[i]);
         const char *comma = "";
         for (int level = LEVEL_COUNT - 1; level >= 0; level--)
             if ((state->levels[i] >> level & 1) != 0) {
-                add(out, size, "%s%s", comma, level_titles[level]);
+                text_append(out, size, "%s%s", comma, level_titles[level]);
                 comma = ", ";
             }
-        add(out, size, ")\n");
+        text_append(out, size, ")\n");
     }
 }
 
@@ -270,8 +260,8 @@ void debug_conditions_text(const struct debug_state *state, char *out, size_t si
     snprintf(out, size, "GDOI Conditional Filters:\n");
     for (size_t i = 0; i < state->condition_count; i++)
         if (state->conditions[i].peer.family != 0)
-            add(out, size, "Peer Address %s\n", addr_format(&state->conditions[i].peer, text));
+            text_append(out, size, "Peer Address %s\n", addr_format(&state->conditions[i].peer, text));
         else
-            add(out, size, "Group %s\n", state->conditions[i].group);
-    add(out, size, "Unmatched %s\n", state->unmatched ? "set" : "NOT set");
+            text_append(out, size, "Group %s\n", state->conditions[i].group);
+    text_append(out, size, "Unmatched %s\n", state->unmatched ? "set" : "NOT set");
 }

@@ -6,6 +6,7 @@
 #include <strings.h>
 #include <time.h>
 
+#include "base/text/text_append.h"
 #include "base/trail/trail.h"
 
 static const char *const kinds[TRAIL_KIND_COUNT] = {"coop", "infra", "registration", "rekey", "exit"};
@@ -132,17 +133,17 @@ const char *trail_line(const struct trail_entry *entry, enum trail_kind kind, bo
     struct tm tm = {0};
     char peer[ADDR_TEXT_MAX];
     gmtime_r(&seconds, &tm);
-    int len = snprintf(out, TRAIL_LINE_MAX, "*%s %2d %02d:%02d:%02d.%03u: %s%s: %s", months[tm.tm_mon % 12],
-                       tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, (unsigned)(entry->wall_ms % 1000),
-                       titles[kind], entry->name, entry->text);
-    if (!detail || len < 0 || len >= TRAIL_LINE_MAX)
+    snprintf(out, TRAIL_LINE_MAX, "*%s %2d %02d:%02d:%02d.%03u: %s%s: %s", months[tm.tm_mon % 12], tm.tm_mday,
+             tm.tm_hour, tm.tm_min, tm.tm_sec, (unsigned)(entry->wall_ms % 1000), titles[kind], entry->name,
+             entry->text);
+    if (!detail)
         return out;
-    len += snprintf(out + len, (size_t)(TRAIL_LINE_MAX - len), "\n  #%llu %s%s%s%s%s",
-                    (unsigned long long)entry->seq, entry->level < LEVEL_COUNT ? levels[entry->level] : "?",
-                    entry->peer.family != 0 ? " peer " : "",
-                    entry->peer.family != 0 ? addr_format(&entry->peer, peer) : "",
-                    entry->group[0] != '\0' ? " group " : "", entry->group);
-    if (entry->way[0] != '\0' && len < TRAIL_LINE_MAX)
-        snprintf(out + len, (size_t)(TRAIL_LINE_MAX - len), "\n -Traceback= %s", entry->way);
+    text_append(out, TRAIL_LINE_MAX, "\n  #%llu %s%s%s%s%s", (unsigned long long)entry->seq,
+                entry->level < LEVEL_COUNT ? levels[entry->level] : "?",
+                entry->peer.family != 0 ? " peer " : "",
+                entry->peer.family != 0 ? addr_format(&entry->peer, peer) : "",
+                entry->group[0] != '\0' ? " group " : "", entry->group);
+    if (entry->way[0] != '\0')
+        text_append(out, TRAIL_LINE_MAX, "\n -Traceback= %s", entry->way);
     return out;
 }

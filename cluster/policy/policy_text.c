@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/text/ip_protocol.h"
+#include "base/text/text_append.h"
 #include "storage/group_setting.h"
 
 static void PRINTF_LIKE(2, 3) print(char out[POLICY_TEXT_MAX], const char *format, ...)
@@ -48,9 +49,9 @@ const char *policy_text_signing(const struct signing_kind *kind, char out[ID_TEX
 
 static const char *format_endpoint(const struct prefix *prefix, uint16_t port, char out[POLICY_TEXT_MAX])
 {
-    size_t len = strlen(prefix_format(prefix, out));
+    prefix_format(prefix, out);
     if (port != 0)
-        snprintf(out + len, POLICY_TEXT_MAX - len, " port %u", port);
+        text_append(out, POLICY_TEXT_MAX, " port %u", port);
     return out;
 }
 

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text/text_append.h"
+
 struct endpoint known_servers_endpoint(const struct node_record *node)
 {
     if (node->role == NODE_WITNESS)
@@ -77,8 +79,8 @@ const char *known_servers_warning(enum known_servers verdict, const struct known
                                       "Check that each member's server list has a current key server"},
     };
     char names[KNOWN_SERVERS_NAMED_MAX * (KNOWN_SERVERS_NAME_MAX + 2)] = "";
-    for (size_t i = 0, len = 0; i < tally->named; i++, len = strlen(names))
-        snprintf(names + len, sizeof(names) - len, "%s%s", i > 0 ? ", " : "", tally->names[i]);
+    for (size_t i = 0; i < tally->named; i++)
+        text_append(names, sizeof(names), "%s%s", i > 0 ? ", " : "", tally->names[i]);
     snprintf(out, KNOWN_SERVERS_TEXT_MAX, "%zu member%s %s: %s%s. %s", tally->count,
              tally->count == 1 ? "" : "s", texts[verdict].finding, names,
              tally->count > tally->named ? " and others" : "", texts[verdict].remedy);

@@ -5,6 +5,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
+#include "base/text/text_append.h"
 #include "gm-agent/config/instance.h"
 #include "gm-agent/daemon/state_file.h"
 
@@ -13,8 +14,7 @@
 
 static bool append(char line[STATUS_COMMAND_MAX], const char *word)
 {
-    const size_t len = strlen(line), left = STATUS_COMMAND_MAX - len;
-    return (size_t)snprintf(line + len, left, "%s%s", len > 0 ? " " : "", word) < left;
+    return text_append(line, STATUS_COMMAND_MAX, "%s%s", line[0] != '\0' ? " " : "", word);
 }
 
 /* The request has the keywords in full, and the arguments as they were typed. */

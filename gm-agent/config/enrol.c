@@ -11,6 +11,7 @@
 #include "base/conf/saved_word.h"
 #include "base/tcp_ask.h"
 #include "base/text/hex.h"
+#include "base/text/text_append.h"
 #include "gm-agent/config/config_parts.h"
 #include "gm-agent/config/instance.h"
 
@@ -163,8 +164,7 @@ static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
         if (strcmp(lan, i->ifa_name) == 0)
             continue;
         several = lan[0] != '\0';
-        snprintf(candidates + strlen(candidates), sizeof(candidates) - strlen(candidates), "%s%s",
-                 several ? ", " : "", i->ifa_name);
+        text_append(candidates, sizeof(candidates), "%s%s", several ? ", " : "", i->ifa_name);
         memcpy(lan, i->ifa_name, strlen(i->ifa_name) + 1);
     }
     if (site->lan_count > 0 || strcmp(site->backend, "none") == 0)

@@ -1,26 +1,17 @@
 #include <errno.h>
 #include <grp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/file_save.h"
+#include "base/text/text_append.h"
 #include "gm-agent/config/directories.h"
 #include "gm-agent/config/enrol.h"
 
-static void put(char out[ENROL_CONFIG_MAX], const char *format, ...) PRINTF_LIKE(2, 3);
-
 /* Text that does not fit fills the array, which enrol_config_text sees. */
-static void put(char out[ENROL_CONFIG_MAX], const char *format, ...)
-{
-    size_t len = strlen(out);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(out + len, ENROL_CONFIG_MAX - len, format, args);
-    va_end(args);
-}
+#define put(out, ...) text_append(out, ENROL_CONFIG_MAX, __VA_ARGS__)
 
 /* A number stands bare, an address or a name in quotes; other identities cannot be configured. */
 static err_t put_identity(char out[ENROL_CONFIG_MAX], const struct identity *identity)

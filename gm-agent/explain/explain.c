@@ -2,11 +2,11 @@
 
 #include <inttypes.h>
 #include <jansson.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/text/text_append.h"
 #include "gm-agent/show/renderers.h"
 
 /* Each show_ function describes a step that has no condition. */
@@ -18,16 +18,8 @@ struct step_context {
 };
 
 /* Appends to the step's text. */
-PRINTF_LIKE(3, 4)
-static void describe(const struct step_context *c, enum explain_verdict verdict, const char *format, ...)
-{
-    const size_t len = strlen(c->step->found);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(c->step->found + len, sizeof(c->step->found) - len, format, args);
-    va_end(args);
-    c->step->verdict = verdict;
-}
+#define describe(c, result, ...)                                                                             \
+    (text_append((c)->step->found, sizeof((c)->step->found), __VA_ARGS__), (c)->step->verdict = (result))
 
 static enum explain_verdict good_if(bool has_evidence)
 {
@@ -299,15 +291,14 @@ bool explain_text_fails(const char *text)
 size_t explain_text(const struct explain *explain, char *out, size_t cap)
 {
     static const char *const marks[] = {"ok", "-", "?", FAILS_MARK};
-    size_t len = 0;
-    for (size_t i = 0; i < explain->count && len < cap; i++) {
+    out[0] = '\0';
+    for (size_t i = 0; i < explain->count; i++) {
         const struct explain_step *step = &explain->steps[i];
-        len += (size_t)snprintf(out + len, cap - len, "%-21s %-6s %s\n", step->name, marks[step->verdict],
-                                step->found);
-        if (step->remedy[0] != '\0' && len < cap)
-            len += (size_t)snprintf(out + len, cap - len, "%-28s %s\n", "", step->remedy);
+        text_append(out, cap, "%-21s %-6s %s\n", step->name, marks[step->verdict], step->found);
+        if (step->remedy[0] != '\0')
+            text_append(out, cap, "%-28s %s\n", "", step->remedy);
     }
-    return len < cap ? len : cap - 1;
+    return strlen(out);
 }
 
 size_t explain_json(const struct explain *explain, char *out, size_t cap)

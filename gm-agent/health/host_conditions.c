@@ -1,8 +1,6 @@
 #include "gm-agent/health/host_conditions.h"
 
-#include <stdio.h>
-#include <string.h>
-
+#include "base/text/text_append.h"
 #include "gm-agent/datapath/packet/selector_text.h"
 
 static void find_interfaces(const struct host_sample *sample, struct condition_list *out)
@@ -121,10 +119,9 @@ static void find_paths(const struct host_sample *sample, const struct host_evide
         return;
     for (const struct echo_target *target = probe->targets; target < probe->targets + probe->count;
          target++) {
-        const size_t len = strlen(silent);
         if (is_silent(sample, evidence, target))
-            snprintf(silent + len, sizeof(silent) - len, "%s%s", silent_count++ != 0 ? ", " : "",
-                     addr_format(&target->addr, host));
+            text_append(silent, sizeof(silent), "%s%s", silent_count++ != 0 ? ", " : "",
+                        addr_format(&target->addr, host));
         if (target->verdict == ECHO_BLACK_HOLE)
             condition_add(
                 out, COND_BLACK_HOLE,

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/text/ip_protocol.h"
+#include "base/text/text_append.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
@@ -122,20 +123,17 @@ enum { MATCH_TEXT_MAX = 128 }; /* Holds any IPv4 flow. */
 static void describe_flow(const struct selector *flow, bool nft, char out[MATCH_TEXT_MAX])
 {
     char src[PREFIX_TEXT_MAX], dst[PREFIX_TEXT_MAX], protocol[IP_PROTOCOL_TEXT_MAX];
-    int len = snprintf(out, MATCH_TEXT_MAX, nft ? " ip saddr %s ip daddr %s" : " -s %s -d %s",
-                       prefix_format(&flow->src, src), prefix_format(&flow->dst, dst));
+    snprintf(out, MATCH_TEXT_MAX, nft ? " ip saddr %s ip daddr %s" : " -s %s -d %s",
+             prefix_format(&flow->src, src), prefix_format(&flow->dst, dst));
     if (ip_protocol_has_ports(flow->protocol))
-        len += snprintf(out + len, MATCH_TEXT_MAX - (size_t)len, nft ? " ip protocol %s" : " -p %s",
-                        ip_protocol_format(flow->protocol, protocol));
+        text_append(out, MATCH_TEXT_MAX, nft ? " ip protocol %s" : " -p %s",
+                    ip_protocol_format(flow->protocol, protocol));
     else if (flow->protocol != 0)
-        len += snprintf(out + len, MATCH_TEXT_MAX - (size_t)len, nft ? " ip protocol %u" : " -p %u",
-                        flow->protocol);
+        text_append(out, MATCH_TEXT_MAX, nft ? " ip protocol %u" : " -p %u", flow->protocol);
     if (flow->src_port != 0)
-        len += snprintf(out + len, MATCH_TEXT_MAX - (size_t)len, nft ? " th sport %u" : " --sport %u",
-                        flow->src_port);
+        text_append(out, MATCH_TEXT_MAX, nft ? " th sport %u" : " --sport %u", flow->src_port);
     if (flow->dst_port != 0)
-        snprintf(out + len, MATCH_TEXT_MAX - (size_t)len, nft ? " th dport %u" : " --dport %u",
-                 flow->dst_port);
+        text_append(out, MATCH_TEXT_MAX, nft ? " th dport %u" : " --dport %u", flow->dst_port);
 }
 
 void router_ask_path(struct firewall *firewall, const char *traffic, const struct firewall_packet *packet,

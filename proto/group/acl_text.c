@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/text/ip_protocol.h"
+#include "base/text/text_append.h"
 
 enum { SIDE_TEXT_MAX = 80, PROTOCOL_EIGRP = 88, PROTOCOL_OSPF = 89 };
 
@@ -25,19 +26,18 @@ static const char *format_side(const struct prefix *prefix, uint16_t port, char 
     char text[ADDR_TEXT_MAX];
     uint8_t mask[sizeof(prefix->addr.bytes)];
     const char *addr = addr_format(&prefix->addr, text);
-    int len;
     prefix_mask(prefix, mask);
     if (prefix->bits == 0)
-        len = snprintf(out, SIDE_TEXT_MAX, "any");
+        snprintf(out, SIDE_TEXT_MAX, "any");
     else if (prefix->bits == 8 * addr_len(&prefix->addr))
-        len = snprintf(out, SIDE_TEXT_MAX, "host %s", addr);
+        snprintf(out, SIDE_TEXT_MAX, "host %s", addr);
     else if (prefix->addr.family == AF_INET6)
-        len = snprintf(out, SIDE_TEXT_MAX, "%s/%u", addr, prefix->bits);
+        snprintf(out, SIDE_TEXT_MAX, "%s/%u", addr, prefix->bits);
     else
-        len = snprintf(out, SIDE_TEXT_MAX, "%s %d.%d.%d.%d", addr, 255 - mask[0], 255 - mask[1],
-                       255 - mask[2], 255 - mask[3]);
+        snprintf(out, SIDE_TEXT_MAX, "%s %d.%d.%d.%d", addr, 255 - mask[0], 255 - mask[1], 255 - mask[2],
+                 255 - mask[3]);
     if (port != 0)
-        snprintf(out + len, (size_t)(SIDE_TEXT_MAX - len), " eq %u", port);
+        text_append(out, SIDE_TEXT_MAX, " eq %u", port);
     return out;
 }
 

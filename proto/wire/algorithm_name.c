@@ -1,9 +1,9 @@
 #include "proto/wire/algorithm_name.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/compiler.h"
+#include "base/text/text_append.h"
 
 /* Each table is indexed by the registered number. */
 static const char *const esp_ciphers[] = {[1] = "des-iv64", "des",      "3des",     "rc5",       "idea",
@@ -27,15 +27,14 @@ static const struct algorithm_name empty;
 static struct algorithm_name append(struct algorithm_name name, const char *const *table, size_t count,
                                     unsigned number, unsigned key_bits)
 {
-    const size_t len = strlen(name.text);
-    const char *separator = len != 0 ? "-" : "", *word = number < count ? table[number] : NULL;
+    const char *separator = name.text[0] != '\0' ? "-" : "", *word = number < count ? table[number] : NULL;
     if (word == NULL) {
-        snprintf(name.text + len, sizeof(name.text) - len, "%sunknown(%u)", separator, number);
+        text_append(name.text, sizeof(name.text), "%sunknown(%u)", separator, number);
         return name;
     }
     const int mode_at = (int)strcspn(word, "-");
-    snprintf(name.text + len, sizeof(name.text) - len, "%s%.*s%.0u%s", separator, mode_at, word, key_bits,
-             word + mode_at);
+    text_append(name.text, sizeof(name.text), "%s%.*s%.0u%s", separator, mode_at, word, key_bits,
+                word + mode_at);
     return name;
 }
 

@@ -1,8 +1,8 @@
 #include "proto/wire/dump.h"
 
-#include <stdarg.h>
-#include <stdio.h>
+#include <string.h>
 
+#include "base/text/text_append.h"
 #include "proto/wire/attribute.h"
 #include "proto/wire/gdoi_kd.h"
 #include "proto/wire/gdoi_parts.h"
@@ -23,24 +23,11 @@ enum {
 struct text {
     char *out;
     size_t size;
-    size_t len;
     const uint8_t *message;
     bool anonymous;
 };
 
-__attribute__((format(printf, 2, 3))) static void put(struct text *t, const char *format, ...)
-{
-    if (t->len + 1 >= t->size)
-        return;
-    va_list args;
-    va_start(args, format);
-    int n = vsnprintf(t->out + t->len, t->size - t->len, format, args);
-    va_end(args);
-    if (n < 0)
-        return;
-    size_t room = t->size - t->len - 1;
-    t->len += (size_t)n < room ? (size_t)n : room;
-}
+#define put(t, ...) text_append((t)->out, (t)->size, __VA_ARGS__)
 
 static void put_line(struct text *t, int depth)
 {
@@ -401,7 +388,7 @@ static size_t dump(struct text *t, struct bytes message)
         put(t, " (%s)", err_text(err));
     else
         dump_chain(t, &header, body);
-    return t->len;
+    return strlen(t->out);
 }
 
 size_t isakmp_dump(char *out, size_t size, struct bytes message)

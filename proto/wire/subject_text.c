@@ -1,8 +1,8 @@
 #include "proto/wire/subject_text.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
+
+#include "base/text/text_append.h"
 
 enum {
     PART_MAX = 32, /* one needs 9 octets, an identity has 255 */
@@ -16,19 +16,11 @@ enum {
 
 struct out {
     char *text;
-    size_t len, size;
+    size_t size;
     bool full;
 };
 
-__attribute__((format(printf, 2, 3))) static void put(struct out *o, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    int n = vsnprintf(o->text + o->len, o->size - o->len, format, args);
-    va_end(args);
-    o->full = o->full || n < 0 || (size_t)n >= o->size - o->len;
-    o->len += o->full ? 0 : (size_t)n;
-}
+#define put(o, ...) ((o)->full |= !text_append((o)->text, (o)->size, __VA_ARGS__))
 
 /* The content of the next element, which must be of that type; of short and long lengths up to 65535. */
 static struct bytes element(struct reader *r, uint8_t type)
@@ -136,7 +128,9 @@ bool subject_text(struct bytes der, char *out, size_t size)
     struct part parts[PART_MAX];
     struct out o = {.text = out, .size = size};
     size_t count = parts_of(der, parts);
-    bool good = count > 0;
+    bool good = count > 0 && size > 0;
+    if (good)
+        out[0] = '\0';
     for (size_t i = count; i-- > 0 && good;) {
         good = put_attribute(&o, parts[i].attribute);
         if (i > 0)

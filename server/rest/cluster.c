@@ -5,6 +5,7 @@
 
 #include "api/view/view.h"
 #include "base/text/hex.h"
+#include "base/text/text_append.h"
 #include "cluster/cluster_admin.h"
 #include "cluster/state/known_servers.h"
 #include "server/rest/rest.h"
@@ -204,9 +205,8 @@ static void annotate_priority(struct op *op)
 {
     const struct node_request *request = op->data;
     const struct node_record *node = ks_state_node(cluster_state(op->cluster), request->id);
-    size_t len = strlen(op->audit.text);
     if (node != NULL)
-        snprintf(op->audit.text + len, sizeof(op->audit.text) - len, "; before: %u", node->priority);
+        text_append(op->audit.text, sizeof(op->audit.text), "; before: %u", node->priority);
 }
 
 static err_t run_priority(struct op *op)

@@ -1,7 +1,8 @@
 #include "server/rest/enrol_command.h"
 
 #include <stdio.h>
-#include <string.h>
+
+#include "base/text/text_append.h"
 
 /* Enrolment uses the address that members register with, and the port after the cluster port. */
 static void append_server(char out[ENROL_COMMAND_MAX], const struct node_record *node)
@@ -13,8 +14,7 @@ static void append_server(char out[ENROL_COMMAND_MAX], const struct node_record 
     at.port = (uint16_t)(node->cluster.port + 1);
     const char *server = at.port == ENROL_PORT ? at.host : host_port_format(&at, text);
     const char *quote = server[0] == '[' ? "'" : ""; /* A shell expands the brackets of an IPv6 address. */
-    const size_t len = strlen(out);
-    snprintf(out + len, ENROL_COMMAND_MAX - len, " --server %s%s%s", quote, server, quote);
+    text_append(out, ENROL_COMMAND_MAX, " --server %s%s%s", quote, server, quote);
 }
 
 void enrol_command_format(const struct node_record *nodes, size_t node_count, const char *token,
@@ -29,6 +29,5 @@ void enrol_command_format(const struct node_record *nodes, size_t node_count, co
                 append_server(out, &nodes[i]);
                 listed++;
             }
-    const size_t len = strlen(out);
-    snprintf(out + len, ENROL_COMMAND_MAX - len, " --token %s --start", token);
+    text_append(out, ENROL_COMMAND_MAX, " --token %s --start", token);
 }

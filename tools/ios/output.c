@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/text_append.h"
+
 bool ios_text_open(struct ios_report *report, struct ios_text *text)
 {
     *text = (struct ios_text){0};
@@ -104,9 +106,8 @@ void ios_put_group_identity(FILE *out, struct ios_report *report, const struct i
 
 const char *ios_join(struct ios_line line, char *out, size_t size)
 {
-    size_t len = 0;
     out[0] = '\0';
-    for (size_t i = 0; i < line.count && len < size; i++)
-        len += (size_t)snprintf(out + len, size - len, "%s%s", i > 0 ? " " : "", line.words[i]);
+    for (size_t i = 0; i < line.count; i++)
+        text_append(out, size, "%s%s", i > 0 ? " " : "", line.words[i]);
     return out;
 }

@@ -1,8 +1,8 @@
 /* command_trace.c - event traces and debug logging, in IOS syntax. */
-#include <string.h>
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/text/text_append.h"
 #include "base/trail/trail_show.h"
 #include "tools/ksctl/command.h"
 
@@ -83,10 +83,8 @@ static enum exit_code show_traces(struct ksctl *k, json_t **out)
 static enum exit_code debug(struct ksctl *k, json_t **out)
 {
     char line[DEBUG_LINE_MAX] = "";
-    for (size_t i = 0; i < k->word_count; i++) {
-        size_t len = strlen(line);
-        snprintf(line + len, sizeof(line) - len, "%s%s", i > 0 ? " " : "", k->words[i]);
-    }
+    for (size_t i = 0; i < k->word_count; i++)
+        text_append(line, sizeof(line), "%s%s", i > 0 ? " " : "", k->words[i]);
     return command_send(k, json_pack("{s:s}", "command", line), out);
 }
 

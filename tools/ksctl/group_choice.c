@@ -1,16 +1,15 @@
 #include "tools/ksctl/group_choice.h"
 
-#include <string.h>
 #include <strings.h>
 
+#include "base/text/text_append.h"
 #include "tools/ksctl/command.h"
 
 enum { TEXT_MAX = 1024 };
 
 static void append(char text[TEXT_MAX], const char *separator, const char *word)
 {
-    const size_t len = strlen(text);
-    snprintf(text + len, TEXT_MAX - len, "%s%s", len > 0 ? separator : "", word);
+    text_append(text, TEXT_MAX, "%s%s", text[0] != '\0' ? separator : "", word);
 }
 
 static enum exit_code fetch(struct ksctl *k)
