@@ -1,6 +1,6 @@
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "storage/crc32c.h"
 #include "storage/record.h"
 #include "storage/store_internal.h"
@@ -29,16 +29,9 @@ static void dump_bytes(struct dump *d, struct bytes b)
 {
     if (d->err != E_OK || b.len == 0)
         return;
-    if (d->cap - d->len < b.len) {
-        size_t cap = d->cap + d->cap / 2 + b.len;
-        uint8_t *data = realloc(d->data, cap);
-        if (data == NULL) {
-            d->err = E_NO_MEMORY;
-            return;
-        }
-        d->data = data;
-        d->cap = cap;
-    }
+    d->err = ARRAY_RESERVE(&d->data, &d->cap, d->len + b.len);
+    if (d->err != E_OK)
+        return;
     memcpy(d->data + d->len, b.data, b.len);
     d->len += b.len;
 }

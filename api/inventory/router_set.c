@@ -4,9 +4,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/array.h"
+
 /* The tables bound the routers: branches, keys, and each group's members and absences. */
 enum { ROUTER_MAX = BRANCH_MAX + PSK_ROW_MAX + 5 * GROUP_MAX * GROUP_MEMBER_MAX };
-enum { BLOCK_BYTES = 60000, FIRST_CAPACITY = 64 };
+enum { BLOCK_BYTES = 60000 };
 
 struct router_block {
     struct router_block *previous;
@@ -33,14 +35,8 @@ void router_set_close(struct router_set *set)
 
 static bool make_room(struct router_set *set, size_t len)
 {
-    if (set->count == set->capacity) {
-        size_t capacity = MAX(2 * set->capacity, FIRST_CAPACITY);
-        struct router **all = (struct router **)realloc((void *)set->all, capacity * sizeof(struct router *));
-        if (all == NULL)
-            return false;
-        set->all = all;
-        set->capacity = capacity;
-    }
+    if (ARRAY_RESERVE(&set->all, &set->capacity, set->count + 1) != E_OK)
+        return false;
     if (set->blocks != NULL && set->blocks->used + len <= BLOCK_BYTES)
         return true;
     struct router_block *block = calloc(1, sizeof(*block));

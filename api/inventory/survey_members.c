@@ -8,6 +8,7 @@
 #include "api/inventory/stale_holders.h"
 #include "api/inventory/survey_internal.h"
 #include "api/inventory/verified_sites.h"
+#include "base/array.h"
 #include "cluster/state/ks_absence.h"
 
 struct member_rows {
@@ -18,14 +19,8 @@ struct member_rows {
 
 static err_t defer_member(struct survey *s, const struct member_rows *member)
 {
-    if (s->quiet_count == s->quiet_capacity) {
-        size_t capacity = (2 * s->quiet_capacity) + 1;
-        struct member_rows *quiet = realloc(s->quiet, capacity * sizeof(*quiet));
-        if (quiet == NULL)
-            return E_NO_MEMORY;
-        s->quiet = quiet;
-        s->quiet_capacity = capacity;
-    }
+    if (ARRAY_RESERVE(&s->quiet, &s->quiet_capacity, s->quiet_count + 1) != E_OK)
+        return E_NO_MEMORY;
     s->quiet[s->quiet_count++] = *member;
     return E_OK;
 }

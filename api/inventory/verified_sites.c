@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/array.h"
 #include "cluster/paths/path_map.h"
 
 enum { SLOTS_PER_LAN = 4 };
@@ -91,14 +92,8 @@ static enum verification find_obstacle(const struct group_config *config, const 
 
 static err_t add_lan(struct survey *s, const struct site_lan *lan)
 {
-    if (s->lan_count == s->lan_capacity) {
-        const size_t capacity = (2 * s->lan_capacity) + 1;
-        struct site_lan *lans = realloc(s->lans, capacity * sizeof(*lans));
-        if (lans == NULL)
-            return E_NO_MEMORY;
-        s->lans = lans;
-        s->lan_capacity = capacity;
-    }
+    if (ARRAY_RESERVE(&s->lans, &s->lan_capacity, s->lan_count + 1) != E_OK)
+        return E_NO_MEMORY;
     s->lans[s->lan_count++] = *lan;
     return E_OK;
 }

@@ -2,9 +2,8 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "cluster/keys/member_index.h"
-
-enum { INITIAL_CAPACITY = 8 };
 
 void affected_close(struct affected *affected)
 {
@@ -25,16 +24,10 @@ static void add_host(struct affected *affected, const struct addr *host)
         affected->host_count > 0 ? compare_hosts(host, &affected->hosts[affected->host_count - 1]) : 1;
     if (order == 0)
         return;
-    if (affected->host_count == affected->host_capacity) {
-        size_t capacity = affected->host_capacity != 0 ? 2 * affected->host_capacity : INITIAL_CAPACITY;
-        struct addr *hosts =
-            capacity <= AFFECTED_HOST_MAX ? realloc(affected->hosts, capacity * sizeof(*hosts)) : NULL;
-        if (hosts == NULL) {
-            affected->everyone = true;
-            return;
-        }
-        affected->hosts = hosts;
-        affected->host_capacity = capacity;
+    if (affected->host_count == AFFECTED_HOST_MAX ||
+        ARRAY_RESERVE(&affected->hosts, &affected->host_capacity, affected->host_count + 1) != E_OK) {
+        affected->everyone = true;
+        return;
     }
     affected->hosts[affected->host_count++] = *host;
     affected->needs_sort |= order < 0;

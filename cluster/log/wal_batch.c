@@ -1,9 +1,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "cluster/log/wal_frame.h"
-
-enum { BATCH_CAP_FIRST = 4096 };
 
 void wal_batch_init(struct wal_batch *batch)
 {
@@ -23,16 +22,8 @@ static err_t make_room(struct wal_batch *batch, size_t record_len)
     size_t need = start + record_len + WAL_FRAME_TAIL;
     if (need > WAL_FRAME_MAX)
         return E_FULL;
-    if (need > batch->cap) {
-        size_t cap = batch->cap == 0 ? BATCH_CAP_FIRST : batch->cap;
-        while (cap < need)
-            cap *= 2;
-        uint8_t *data = realloc(batch->data, cap);
-        if (data == NULL)
-            return E_NO_MEMORY;
-        batch->data = data;
-        batch->cap = cap;
-    }
+    if (ARRAY_RESERVE(&batch->data, &batch->cap, need) != E_OK)
+        return E_NO_MEMORY;
     if (batch->len == 0) {
         memset(batch->data, 0, WAL_FRAME_HEAD);
         batch->len = WAL_FRAME_HEAD;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "cluster/state/ks_anchor.h"
 
 #include "cluster/policy/member_set.h"
@@ -95,15 +96,9 @@ bool policy_diff_next_pair(struct policy_pairs *pairs, struct policy_edit *out)
 
 void policy_diff_append(struct policy_diff *diff, struct policy_edit edit)
 {
-    if (diff->edit_count == diff->capacity) {
-        size_t capacity = 2 * diff->capacity + 16;
-        struct policy_edit *edits = realloc(diff->edits, capacity * sizeof(*edits));
-        if (edits == NULL) {
-            diff->err = E_NO_MEMORY;
-            return;
-        }
-        diff->edits = edits;
-        diff->capacity = capacity;
+    if (ARRAY_RESERVE(&diff->edits, &diff->capacity, diff->edit_count + 1) != E_OK) {
+        diff->err = E_NO_MEMORY;
+        return;
     }
     diff->edits[diff->edit_count++] = edit;
     diff->change_count += !policy_diff_is_heading(&edit);

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { CAP_FIRST = 64 };
+#include "base/array.h"
 
 void entry_log_init(struct entry_log *log)
 {
@@ -63,19 +63,6 @@ void entry_log_reset(struct entry_log *log, uint64_t next_index)
     log->first = next_index;
 }
 
-static err_t make_room(struct entry_log *log)
-{
-    if (log->count < log->cap)
-        return E_OK;
-    size_t cap = log->cap == 0 ? CAP_FIRST : log->cap * 2;
-    struct raft_node_entry *entries = realloc(log->entries, cap * sizeof(*entries));
-    if (entries == NULL)
-        return E_NO_MEMORY;
-    log->entries = entries;
-    log->cap = cap;
-    return E_OK;
-}
-
 err_t entry_log_put(struct entry_log *log, uint64_t index, const struct raft_node_entry *entry)
 {
     if (log->first == 0)
@@ -83,7 +70,7 @@ err_t entry_log_put(struct entry_log *log, uint64_t index, const struct raft_nod
     if (index < log->first || index > log->first + log->count)
         return E_CORRUPT;
     entry_log_truncate(log, index);
-    err_t err = make_room(log);
+    err_t err = ARRAY_RESERVE(&log->entries, &log->cap, log->count + 1);
     if (err != E_OK)
         return err;
     uint8_t *data = malloc(entry->data.len + 1);

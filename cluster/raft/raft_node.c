@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "cluster/raft/raft_node_internal.h"
 
 enum {
@@ -197,14 +198,8 @@ static void note_ack(struct raft_node *node, const struct raft_message *message)
 
 err_t raft_node_emit(struct raft_node *node, const struct raft_message *message)
 {
-    if (node->message_count == node->message_cap) {
-        size_t cap = node->message_cap * 2 + 8;
-        struct raft_node_message *messages = realloc(node->messages, cap * sizeof(*messages));
-        if (messages == NULL)
-            return E_NO_MEMORY;
-        node->messages = messages;
-        node->message_cap = cap;
-    }
+    if (ARRAY_RESERVE(&node->messages, &node->message_cap, node->message_count + 1) != E_OK)
+        return E_NO_MEMORY;
     err_t err = raft_message_encode(node, message, &node->messages[node->message_count]);
     if (err == E_OK)
         node->message_count++;

@@ -1,8 +1,8 @@
 #include "cluster/replication/proposals.h"
 
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "cluster/replication/batch.h"
 #include "cluster/replication/forwarding.h"
 #include "cluster/replication/replication.h"
@@ -21,14 +21,8 @@ static err_t reserve(struct proposals *queue, struct writer *out)
 {
     if (queue->count == PROPOSAL_MAX)
         return E_FULL;
-    if (queue->waiting_cap - queue->waiting_len < BATCH_LEN_MAX) {
-        size_t cap = queue->waiting_cap * 2 + BATCH_LEN_MAX;
-        uint8_t *waiting = realloc(queue->waiting, cap);
-        if (waiting == NULL)
-            return E_NO_MEMORY;
-        queue->waiting = waiting;
-        queue->waiting_cap = cap;
-    }
+    if (ARRAY_RESERVE(&queue->waiting, &queue->waiting_cap, queue->waiting_len + BATCH_LEN_MAX) != E_OK)
+        return E_NO_MEMORY;
     *out = writer_over(queue->waiting + queue->waiting_len, BATCH_COMMAND_MAX);
     return E_OK;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "server/ike/ike_work.h"
 
 enum { SLOTS_FIRST = 64 };
@@ -74,14 +75,10 @@ static void list_drop(struct ike_list *list, struct ike_sa *sa)
 static err_t slot_take(struct ike_table *table, struct ike_sa *sa)
 {
     if (table->count == table->slot_cap) {
-        size_t cap = table->slot_cap == 0 ? SLOTS_FIRST : 2 * table->slot_cap;
-        struct ike_slot *slots = realloc(table->slots, cap * sizeof(*slots));
-        if (slots == NULL)
+        if (ARRAY_RESERVE(&table->slots, &table->slot_cap, table->count + SLOTS_FIRST) != E_OK)
             return E_NO_MEMORY;
-        memset(slots + table->slot_cap, 0, (cap - table->slot_cap) * sizeof(*slots));
-        table->free_hint = (uint32_t)table->slot_cap;
-        table->slots = slots;
-        table->slot_cap = cap;
+        memset(table->slots + table->count, 0, (table->slot_cap - table->count) * sizeof(*table->slots));
+        table->free_hint = (uint32_t)table->count;
     }
     uint32_t at = table->free_hint;
     while (table->slots[at].sa != NULL)
