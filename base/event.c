@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/text/redact.h"
+#include "base/text/utf8.h"
 
 static const struct event_info infos[EVENT_COUNT] = {
 #define EVENT(name, facility, severity, format, meaning, remedy)                                             \
@@ -77,42 +78,14 @@ void event_remove_sink(event_sink_fn sink, void *context)
     pthread_mutex_unlock(&lock);
 }
 
-/* Bytes of the well-formed UTF-8 character that text begins with (RFC 3629 4), 0 if it is none. */
-static size_t utf8_len(const unsigned char *text)
-{
-    size_t len = text[0] < 0x80 ? 1 : text[0] < 0xc2 ? 0 : text[0] < 0xe0 ? 2 : text[0] < 0xf0 ? 3 : 4;
-    if (len < 2)
-        return len;
-    if (text[0] > 0xf4 || (text[0] == 0xe0 && text[1] < 0xa0) || (text[0] == 0xed && text[1] > 0x9f) ||
-        (text[0] == 0xf0 && text[1] < 0x90) || (text[0] == 0xf4 && text[1] > 0x8f))
-        return 0;
-    for (size_t i = 1; i < len; i++) {
-        if ((text[i] & 0xc0) != 0x80)
-            return 0; /* also at the NUL, so nothing behind it is read */
-    }
-    return len;
-}
-
-static bool is_control(const unsigned char *text, size_t len)
-{
-    return (len == 1 && (text[0] < 0x20 || text[0] == 0x7f)) ||
-           (len == 2 && text[0] == 0xc2 && text[1] < 0xa0);
-}
-
 void event_make_printable(char *text)
 {
     redact_credentials(text);
-    unsigned char *at = (unsigned char *)text;
-    while (*at != '\0') {
-        if (*at >= ' ' && *at <= '~') {
-            at++;
-            continue;
-        }
-        size_t len = utf8_len(at);
-        bool keep = len != 0 && !is_control(at, len);
-        for (size_t i = 0; !keep && i < (len != 0 ? len : 1); i++)
-            at[i] = '?';
-        at += len != 0 ? len : 1;
+    for (size_t at = 0, end = strlen(text); at < end;) {
+        const size_t len = utf8_printable_len((const uint8_t *)text + at, end - at);
+        if (len == 0)
+            text[at++] = '?';
+        at += len;
     }
 }
 

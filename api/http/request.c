@@ -4,6 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/text/utf8.h"
+
 static int hex_digit(char c)
 {
     if (c >= '0' && c <= '9')
@@ -13,31 +15,6 @@ static int hex_digit(char c)
     if (c >= 'A' && c <= 'F')
         return c - 'A' + 10;
     return -1;
-}
-
-/* Octets of the well-formed UTF-8 character at s (RFC 3629 4), 0 if there is none. */
-static size_t utf8_len(const uint8_t *s, size_t left)
-{
-    static const struct {
-        uint8_t first_low, first_high, second_low, second_high, len;
-    } rows[] = {
-        {0xc2, 0xdf, 0x80, 0xbf, 2}, {0xe0, 0xe0, 0xa0, 0xbf, 3}, {0xe1, 0xec, 0x80, 0xbf, 3},
-        {0xed, 0xed, 0x80, 0x9f, 3}, {0xee, 0xef, 0x80, 0xbf, 3}, {0xf0, 0xf0, 0x90, 0xbf, 4},
-        {0xf1, 0xf3, 0x80, 0xbf, 4}, {0xf4, 0xf4, 0x80, 0x8f, 4},
-    };
-    if (s[0] < 0x80)
-        return 1;
-    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        if (s[0] < rows[i].first_low || s[0] > rows[i].first_high)
-            continue;
-        if (left < rows[i].len || s[1] < rows[i].second_low || s[1] > rows[i].second_high)
-            return 0;
-        for (size_t k = 2; k < rows[i].len; k++)
-            if (s[k] < 0x80 || s[k] > 0xbf)
-                return 0;
-        return rows[i].len;
-    }
-    return 0;
 }
 
 /* U+2028 to 202E and U+2066 to 2069 end a line, or have what follows read backwards: a name would look like another. */
@@ -51,9 +28,8 @@ bool text_is_plain(const char *text, size_t len)
 {
     const uint8_t *s = (const uint8_t *)text;
     for (size_t i = 0; i < len;) {
-        size_t n = utf8_len(s + i, len - i);
-        bool is_control = s[i] < 0x20 || s[i] == 0x7f || (n == 2 && s[i] == 0xc2 && s[i + 1] < 0xa0);
-        if (n == 0 || is_control || turns_text(s + i, n))
+        size_t n = utf8_printable_len(s + i, len - i);
+        if (n == 0 || turns_text(s + i, n))
             return false;
         i += n;
     }
