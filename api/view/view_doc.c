@@ -1,15 +1,13 @@
 #include "api/view/view_doc.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "api/view/view.h"
 #include "base/text/ip_protocol.h"
 #include "cluster/state/ks_psk.h"
 #include "proto/crypto/crl_index.h"
+#include "proto/crypto/pem.h"
 #include "storage/group_setting.h"
-
-enum { PEM_LINE_BYTES = 48 }; /* These encode to a line of 64 characters. */
 
 /* Adds the value to the object and consumes both. Returns NULL if either is NULL, so calls can be chained. */
 static json_t *with(json_t *object, const char *name, json_t *value)
@@ -125,28 +123,10 @@ json_t *view_doc_group(const struct group_config *config)
     return config->rule_count != 0 ? with(group, "members", members_json(config)) : group;
 }
 
-/* Encodes DER as PEM (RFC 7468). */
 static json_t *pem_json(const char *label, struct bytes der)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    size_t cap = 2 * strlen(label) + 64 + der.len / 3 * 4 + der.len / PEM_LINE_BYTES + 8, len;
-    char *text = malloc(cap);
-    if (text == NULL)
-        return NULL;
-    len = (size_t)snprintf(text, cap, "-----BEGIN %s-----", label);
-    for (size_t i = 0; i < der.len; i += 3) {
-        size_t left = der.len - i;
-        uint32_t word = (uint32_t)der.data[i] << 16 | (uint32_t)(left > 1 ? der.data[i + 1] : 0) << 8 |
-                        (left > 2 ? der.data[i + 2] : 0);
-        if (i % PEM_LINE_BYTES == 0)
-            text[len++] = '\n';
-        text[len++] = digits[word >> 18];
-        text[len++] = digits[word >> 12 & 63];
-        text[len++] = (char)(left > 1 ? digits[word >> 6 & 63] : '=');
-        text[len++] = (char)(left > 2 ? digits[word & 63] : '=');
-    }
-    len += (size_t)snprintf(text + len, cap - len, "\n-----END %s-----\n", label);
-    json_t *json = json_stringn(text, len);
+    char *text = pem_encode(label, der);
+    json_t *json = json_string(text);
     free(text);
     return json;
 }
