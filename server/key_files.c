@@ -53,6 +53,8 @@ static bool token_good(const char *file, struct conf_error *error)
     const char *kind = saved_kind_of(fd);
     err_t err = saved_word_read(fd, text, sizeof(text));
     close(fd);
+    if (err == E_RANGE)
+        kind = SAVED_WORD_UNDECODABLE;
     if (err == E_OK)
         err = join_token_parse(&token, bytes_of_text(text));
     secret_wipe(text, sizeof(text));

@@ -89,6 +89,9 @@ static const char *take_token(struct arguments *out, char *shown)
         signals_block(SIGNALS_RELOAD); /* The user must be able to interrupt the read. */
         err_t err = saved_word_read(STDIN_FILENO, out->token, sizeof(out->token));
         signals_block(SIGNALS_ALL);
+        if (err != E_OK)
+            fprintf(stderr, "ksd: --join -: %s\n",
+                    err == E_RANGE ? SAVED_WORD_UNDECODABLE : "no token on standard input");
         return err == E_OK ? out->token : NULL;
     }
     snprintf(out->token, sizeof(out->token), "%s", shown);
@@ -139,10 +142,8 @@ static bool arguments_read(int argc, char **argv, struct arguments *out)
             break;
         case 'j':
             out->join = take_token(out, optarg);
-            if (out->join == NULL) {
-                fputs("ksd: --join -: no token on standard input\n", stderr);
+            if (out->join == NULL)
                 return false;
-            }
             break;
         case 'i':
             out->found = true;

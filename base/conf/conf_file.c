@@ -118,15 +118,15 @@ static err_t parse(struct conf_file *file, const char *text, size_t len, bool is
                    struct conf_error *error)
 {
     struct bytes saved = {(const uint8_t *)text, len};
-    const char *kind = saved_kind(saved);
-    if (kind != NULL)
-        return fail_file(error, file->path, 0, "is %s: save it as plain text", kind);
-    size_t room = saved_text_room(len);
-    char *plain = malloc(room);
+    size_t plain_len = 0;
+    char *plain = malloc(saved_text_room(len));
     if (plain == NULL)
         return E_NO_MEMORY;
-    size_t plain_len = saved_text(saved, (uint8_t *)plain);
-    err_t err = parse_plain(file, plain, plain_len, is_sent, error);
+    const char *kind = saved_kind(saved);
+    if (kind == NULL)
+        kind = saved_text(saved, (uint8_t *)plain, &plain_len);
+    err_t err = kind == NULL ? parse_plain(file, plain, plain_len, is_sent, error)
+                             : fail_file(error, file->path, 0, "is %s: save it as plain text in UTF-8", kind);
     secret_wipe(plain, plain_len);
     free(plain);
     return err;

@@ -1,11 +1,15 @@
 #include "base/conf/saved_text.h"
 
+#include <errno.h>
+#include <iconv.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/secret.h"
+
 enum { DOS_END = 0x1a }; /* what old programs of DOS and Windows put behind a text */
-enum order { NO_UTF16, LITTLE, BIG };
 
 static bool begins(struct bytes file, const char *with, size_t len)
 {
@@ -17,63 +21,62 @@ size_t saved_text_room(size_t len)
     return len + len / 2 + 1;
 }
 
-/* By its mark, or by two characters of ASCII at its head. */
-static enum order utf16_order(struct bytes file)
+static bool has_utf16_mark(struct bytes file)
+{
+    return begins(file, "\xff\xfe", 2) || begins(file, "\xfe\xff", 2);
+}
+
+/* Such a file is never decoded. Two ASCII characters at its start let the refusal name the cause. */
+static bool is_unmarked_utf16(struct bytes file)
 {
     const uint8_t *c = file.data;
-    if (begins(file, "\xff\xfe", 2))
-        return LITTLE;
-    if (begins(file, "\xfe\xff", 2))
-        return BIG;
-    if (file.len < 4 || file.len % 2 != 0)
-        return NO_UTF16;
-    if (c[0] != 0 && c[1] == 0 && c[2] != 0 && c[3] == 0)
-        return LITTLE;
-    return c[0] == 0 && c[1] != 0 && c[2] == 0 && c[3] != 0 ? BIG : NO_UTF16;
+    return file.len >= 4 && file.len % 2 == 0 &&
+           ((c[0] != 0 && c[1] == 0 && c[2] != 0 && c[3] == 0) ||
+            (c[0] == 0 && c[1] != 0 && c[2] == 0 && c[3] != 0));
 }
 
-static uint32_t unit_at(struct bytes file, size_t at, enum order order)
+/* Returns 0 or an errno value. *len is the size of out, and becomes the length of the result. */
+static int convert(const char *to, const char *from, struct bytes in, char *out, size_t *len)
 {
-    if (at + 1 >= file.len)
-        return 0xfffd; /* cut in the middle */
-    return order == LITTLE ? (uint32_t)(file.data[at] | file.data[at + 1] << 8)
-                           : (uint32_t)(file.data[at] << 8 | file.data[at + 1]);
+    iconv_t converter = iconv_open(to, from);
+    if (converter == (iconv_t)-1)
+        return ENOTSUP;
+    char *next = (char *)in.data;
+    size_t room = *len;
+    const int error = iconv(converter, &next, &in.len, &out, &room) == (size_t)-1 ? errno : 0;
+    iconv_close(converter);
+    *len -= room;
+    return error;
 }
 
-static size_t put_utf8(uint8_t *out, uint32_t c)
+/* In a direct conversion, glibc would hold the wide characters in a buffer that it frees without wiping. */
+static const char *from_utf16(struct bytes file, uint8_t *out, size_t *len)
 {
-    size_t more = c < 0x80 ? 0 : c < 0x800 ? 1 : c < 0x10000 ? 2 : 3;
-    static const uint8_t heads[] = {0, 0xc0, 0xe0, 0xf0};
-    out[0] = (uint8_t)(heads[more] | c >> (6 * more));
-    for (size_t i = 1; i <= more; i++)
-        out[i] = (uint8_t)(0x80 | (c >> (6 * (more - i)) & 0x3f));
-    return more + 1;
+    size_t wide_len = file.len / 2 * sizeof(wchar_t);
+    char *wide = malloc(wide_len);
+    if (wide == NULL)
+        return "too large";
+    *len = saved_text_room(file.len);
+    int error = convert("WCHAR_T", "UTF-16", file, wide, &wide_len);
+    if (error == 0)
+        error = convert("UTF-8", "WCHAR_T", (struct bytes){(uint8_t *)wide, wide_len}, (char *)out, len);
+    secret_wipe(wide, file.len / 2 * sizeof(wchar_t));
+    free(wide);
+    if (error == ENOTSUP)
+        return "UTF-16 text, for which this system has no iconv module";
+    return error != 0 ? "damaged UTF-16 text" : NULL;
 }
 
-static size_t from_utf16(struct bytes file, enum order order, uint8_t *out)
+const char *saved_text(struct bytes file, uint8_t *out, size_t *out_len)
 {
-    size_t len = 0;
-    for (size_t at = 0; at < file.len; at += 2) {
-        uint32_t c = unit_at(file, at, order);
-        uint32_t low = c >= 0xd800 && c < 0xdc00 && at + 3 < file.len ? unit_at(file, at + 2, order) : 0;
-        if (low >= 0xdc00 && low < 0xe000) {
-            c = 0x10000 + ((c - 0xd800) << 10) + (low - 0xdc00);
-            at += 2;
-        } else if (c >= 0xd800 && c < 0xe000) {
-            c = 0xfffd;
-        }
-        if (c != 0xfeff || at != 0)
-            len += put_utf8(out + len, c);
-    }
-    return len;
-}
-
-size_t saved_text(struct bytes file, uint8_t *out)
-{
-    enum order order = utf16_order(file);
     size_t len = file.len, mark = begins(file, "\xef\xbb\xbf", 3) ? 3 : 0;
-    if (order != NO_UTF16) {
-        len = from_utf16(file, order, out);
+    *out_len = 0;
+    if (is_unmarked_utf16(file))
+        return saved_kind(file);
+    if (has_utf16_mark(file)) {
+        const char *kind = from_utf16(file, out, &len);
+        if (kind != NULL)
+            return kind;
     } else if (len > 0) {
         len -= mark;
         memcpy(out, file.data + mark, len);
@@ -83,7 +86,8 @@ size_t saved_text(struct bytes file, uint8_t *out)
     if (len > 0 && memchr(out, '\n', len) == NULL)
         for (size_t i = 0; i < len; i++)
             out[i] = out[i] == '\r' ? '\n' : out[i];
-    return len;
+    *out_len = len;
+    return NULL;
 }
 
 const char *saved_kind(struct bytes file)
@@ -107,7 +111,7 @@ const char *saved_kind(struct bytes file)
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
         if (begins(file, kinds[i].head, kinds[i].len))
             return kinds[i].kind;
-    return NULL;
+    return is_unmarked_utf16(file) ? "UTF-16 text without a byte-order mark" : NULL;
 }
 
 static bool is_blank(uint8_t c)
@@ -132,11 +136,11 @@ struct bytes saved_word(struct bytes text)
 const char *saved_key_odd(struct bytes key, char out[SAVED_ODD_MAX])
 {
     const char *what = NULL, *kind = saved_kind(key);
-    if (kind != NULL) {
+    if (kind != NULL && !is_unmarked_utf16(key)) {
         snprintf(out, SAVED_ODD_MAX, "is %s", kind);
         return out;
     }
-    if (utf16_order(key) != NO_UTF16)
+    if (has_utf16_mark(key) || is_unmarked_utf16(key))
         what = "is saved as UTF-16";
     else if (begins(key, "\xef\xbb\xbf", 3))
         what = "begins with a byte-order mark";

@@ -42,11 +42,12 @@ err_t saved_word_read(int fd, char *out, size_t size)
         else if (errno != EINTR)
             err = E_IO;
     }
+    if (err == E_OK && len == sizeof(file))
+        err = E_LIMIT;
+    if (err == E_OK && saved_text((struct bytes){file, len}, text, &len) != NULL)
+        err = E_RANGE;
     if (err == E_OK)
-        err = len == sizeof(file)
-                  ? E_LIMIT
-                  : set(out, size,
-                        saved_word((struct bytes){text, saved_text((struct bytes){file, len}, text)}));
+        err = set(out, size, saved_word((struct bytes){text, len}));
     secret_wipe(file, sizeof(file));
     secret_wipe(text, sizeof(text));
     return err;

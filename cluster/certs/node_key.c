@@ -106,6 +106,7 @@ static err_t node_key_make(const char *file, const struct disk *disk, const stru
 struct key_text {
     uint8_t file[KEY_FILE_MAX], text[KEY_FILE_MAX + KEY_FILE_MAX / 2 + 1];
     struct bytes saved, word;
+    const char *undecodable; /* the result of saved_text */
 };
 
 /* Opened first, checked on the descriptor: no other file can slip in between. */
@@ -136,8 +137,9 @@ static err_t key_text_read(const char *file, struct key_text *out)
     if (err != E_OK)
         len = 0;
     out->saved = (struct bytes){out->file, len};
-    out->word = saved_word((struct bytes){out->text, saved_text(out->saved, out->text)});
-    if (len == sizeof(out->file)) { /* or longer */
+    out->undecodable = saved_text(out->saved, out->text, &len);
+    out->word = saved_word((struct bytes){out->text, len});
+    if (out->saved.len == sizeof(out->file)) { /* or longer */
         err = E_BAD_KEY;
         out->word.len = 0;
     }
@@ -167,13 +169,15 @@ const char *key_file_why(const char *file, err_t err, char out[KEY_FILE_WHY_MAX]
     struct key_text key;
     const char *wanted = err == E_BAD_KEY ? hex : text;
     IGNORE(key_text_read(file, &key)); /* After a failure the word is empty, and err has the cause. */
-    const char *kind = saved_kind(key.saved);
+    const char *kind = saved_kind(key.saved), *undecodable = key.undecodable;
     size_t len = key.word.len, digits = 0;
     while (digits < len && nibble(key.word.data[digits]) >= 0)
         digits++;
     secret_wipe(&key, sizeof(key));
     if (err != E_BAD_KEY && err != E_BAD_LENGTH)
         snprintf(out, KEY_FILE_WHY_MAX, "%s", err_text(err));
+    else if (undecodable != NULL)
+        snprintf(out, KEY_FILE_WHY_MAX, "the file is %s; save it as UTF-8", undecodable);
     else if (kind != NULL)
         snprintf(out, KEY_FILE_WHY_MAX, "%s, but the file is %s", wanted, kind);
     else if (err == E_BAD_KEY && digits < len)

@@ -37,9 +37,10 @@ static bool read_token(struct enrol_job *a, char *shown)
 {
     char line[ENROL_TOKEN_TEXT_MAX + 2];
     bool is_read = strcmp(shown, "-") == 0;
-    if (is_read && saved_word_read(STDIN_FILENO, line, sizeof(line)) != E_OK)
-        return complain("no token on standard input", "");
-    err_t err = enrol_token_parse(&a->token, bytes_of_text(is_read ? line : shown));
+    err_t err = is_read ? saved_word_read(STDIN_FILENO, line, sizeof(line)) : E_OK;
+    if (err != E_OK)
+        return complain(err == E_RANGE ? SAVED_WORD_UNDECODABLE : "no token on standard input", "");
+    err = enrol_token_parse(&a->token, bytes_of_text(is_read ? line : shown));
     secret_wipe(line, sizeof(line));
     secret_wipe(shown, strlen(shown));
     return err == E_OK || complain("--token: invalid token; copy the whole command from the key server", "");

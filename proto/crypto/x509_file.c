@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/conf/saved_text.h"
+#include "base/ignore.h"
 #include "proto/crypto/provider.h"
 #include "proto/crypto/sign_key.h"
 #include "proto/crypto/x509_parts.h"
@@ -103,7 +104,9 @@ static err_t read_text(struct bytes file, x509_take take, void *context)
     uint8_t *text = malloc(room);
     if (text == NULL)
         return E_NO_MEMORY;
-    size_t len = unindent(text, saved_text(file, text));
+    size_t len;
+    IGNORE(saved_text(file, text, &len)); /* The empty result is refused; x509_file_hint says why. */
+    len = unindent(text, len);
     /* A block without its first line would pass for text between blocks: a revocation list, perhaps. */
     struct bytes pem = {text, len};
     err_t err = count(pem, "-----BEGIN ") >= count(pem, "-----END ") ? read_pem(pem, take, context) : E_CERT;
@@ -168,20 +171,21 @@ static const char *kind_of_text(struct bytes text, char out[X509_HINT_MAX])
 
 const char *x509_file_hint(struct bytes file, char out[X509_HINT_MAX])
 {
-    const char *kind = saved_kind(file);
     if (file.len == 0)
         return "is empty";
-    if (kind != NULL) {
-        snprintf(out, X509_HINT_MAX, "is %s", kind);
-        return out;
-    }
     if (file.data[0] == DER_SEQUENCE)
         return kind_of_der(file);
-    size_t room = saved_text_room(file.len);
+    size_t room = saved_text_room(file.len), len;
     uint8_t *text = malloc(room);
     if (text == NULL)
         return "cannot be inspected";
-    const char *hint = kind_of_text((struct bytes){text, saved_text(file, text)}, out);
+    const char *kind = saved_kind(file), *undecodable = saved_text(file, text, &len), *hint = out;
+    if (undecodable != NULL)
+        snprintf(out, X509_HINT_MAX, "is %s; save it as UTF-8", undecodable);
+    else if (kind != NULL)
+        snprintf(out, X509_HINT_MAX, "is %s", kind);
+    else
+        hint = kind_of_text((struct bytes){text, len}, out);
     secret_wipe(text, room);
     free(text);
     return hint;

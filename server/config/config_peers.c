@@ -124,6 +124,8 @@ static err_t read_secret(const struct conf_node *node, struct ksd_config *config
                              secret_path_text(path), strerror(errno));
         err = saved_word_read(fd, text, sizeof(text));
         close(fd);
+        if (err == E_RANGE)
+            return conf_fail(node, error, "cluster.bootstrap_secret_file: " SAVED_WORD_UNDECODABLE);
     }
     if (err == E_OK && strlen(text) >= BOOTSTRAP_SECRET_MIN)
         err = secret_set(&config->bootstrap_secret, bytes_of_text(text));

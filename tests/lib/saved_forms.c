@@ -99,6 +99,10 @@ static size_t utf16_bare(const char *t)
 {
     return as_utf16(t, false, false);
 }
+static size_t utf16_cut(const char *t)
+{
+    return as_utf16(t, false, true) - 1;
+}
 static size_t blank_ends(const char *t)
 {
     return swap(t, "\n", "  \n", false);
@@ -366,7 +370,10 @@ static const struct {
     {"byte-order mark and CR LF", mark_crlf, {SAME, "byte-order mark", SAME, SAME}},
     {"UTF-16, little", utf16_little, {SAME, "UTF-16", SAME, SAME}},
     {"UTF-16, big", utf16_big, {SAME, "UTF-16", SAME, SAME}},
-    {"UTF-16 without a mark", utf16_bare, {SAME, "UTF-16", SAME, SAME}},
+    {"UTF-16 without a mark",
+     utf16_bare,
+     {"byte-order mark", "UTF-16", "byte-order mark", "byte-order mark"}},
+    {"UTF-16, cut short", utf16_cut, {"damaged", "UTF-16", "damaged", "damaged"}},
     {"blanks at line ends", blank_ends, {SAME, "ends with whitespace", SAME, SAME}},
     {"tabs at line ends", tab_ends, {SAME, "ends with whitespace", SAME, SAME}},
     {"no-break spaces at line ends", nbsp_ends, {SAME, "ASCII", SAME, SAME}},

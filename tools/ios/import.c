@@ -18,10 +18,12 @@ static bool read_input(struct ios_report *report, size_t index, bool *is_key_ser
     if (err == E_OK && (report->marks[index] = calloc(config->count + 1, 1)) == NULL)
         err = E_NO_MEMORY;
     report->out_of_memory |= err == E_NO_MEMORY;
-    if (err != E_OK) {
+    if (config->kind != NULL)
+        ios_note(report, file, IOS_ERROR, "the file is %s; save it as plain text in UTF-8", config->kind);
+    else if (err != E_OK)
         ios_note(report, file, IOS_ERROR, "expected plain text of at most %d lines", IOS_LINE_MAX);
+    if (err != E_OK)
         return false;
-    }
     if (config->open_banner != 0)
         ios_note(report, file, IOS_ERROR, "the banner on line %u has no closing delimiter",
                  config->open_banner);

@@ -220,14 +220,15 @@ err_t ios_parse(struct ios_config *out, const char *name, struct bytes file)
 {
     *out = (struct ios_config){
         .name = name, .root = {.config = out}, .text_size = saved_text_room(file.len) + 1};
-    if (saved_kind(file) != NULL)
-        return E_RANGE;
     out->text = calloc(1, out->text_size);
     if (out->text == NULL)
         return E_NO_MEMORY;
-    size_t len = saved_text(file, (uint8_t *)out->text), lines = 1;
+    size_t len = 0, lines = 1;
+    out->kind = saved_kind(file);
+    if (out->kind == NULL)
+        out->kind = saved_text(file, (uint8_t *)out->text, &len);
     out->text[len] = '\0';
-    if (strlen(out->text) != len)
+    if (out->kind != NULL || strlen(out->text) != len)
         return E_RANGE;
     for (size_t i = 0; i < len; i++)
         lines += out->text[i] == '\n';

@@ -49,6 +49,7 @@ struct ios_config {
     bool has_end;            /* No relevant statement follows the last "end". */
     unsigned open_banner;    /* The line of a banner that never ends, or 0. */
     unsigned second_version; /* The "version" line with which a second configuration begins, or 0. */
+    const char *kind;        /* What the file is if it is not readable text, or nullptr. */
     char *text;
     size_t text_size;
     char **words;

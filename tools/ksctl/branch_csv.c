@@ -235,18 +235,18 @@ static bool parse_any_form(struct branch_table *out, struct bytes text)
 bool branch_csv_read(struct branch_table *out, struct bytes file)
 {
     *out = (struct branch_table){.branches = json_array(), .rows = json_array()};
-    if (saved_kind(file) != NULL) {
-        snprintf(out->error, sizeof(out->error), "the file is %s; save it as \"CSV UTF-8\"",
-                 saved_kind(file));
-        return false;
-    }
     uint8_t *buffer = malloc(saved_text_room(file.len) + 1);
     if (buffer == NULL) {
         snprintf(out->error, sizeof(out->error), "out of memory");
         return false;
     }
-    struct bytes text = {buffer, saved_text(file, buffer)};
-    if (!parse_any_form(out, text))
+    struct bytes text = {buffer, 0};
+    const char *kind = saved_kind(file);
+    if (kind == NULL)
+        kind = saved_text(file, buffer, &text.len);
+    if (kind != NULL)
+        snprintf(out->error, sizeof(out->error), "the file is %s; save it as \"CSV UTF-8\"", kind);
+    else if (!parse_any_form(out, text))
         snprintf(out->error, sizeof(out->error),
                  "no header row found; expected one such as identity,groups,site");
     else if (out->error[0] == '\0' && json_array_size(out->branches) == 0)

@@ -18,8 +18,10 @@ static enum exit_code join_cluster(struct ksctl *k, json_t **out)
 {
     char line[TOKEN_LINE_MAX], *token = *argument_find(k, "TOKEN");
     const bool from_stdin = strcmp(token, "-") == 0;
-    if (from_stdin && saved_word_read(STDIN_FILENO, line, sizeof(line)) != E_OK) {
-        fprintf(stderr, "ksctl: no token on standard input\n");
+    const err_t err = from_stdin ? saved_word_read(STDIN_FILENO, line, sizeof(line)) : E_OK;
+    if (err != E_OK) {
+        fprintf(stderr, "ksctl: %s\n",
+                err == E_RANGE ? SAVED_WORD_UNDECODABLE : "no token on standard input");
         return EXIT_USAGE;
     }
     json_t *body =

@@ -75,6 +75,8 @@ static enum exit_code read_token(struct profile *p)
         return wrong(secret_path_text(p->token_file), strerror(errno));
     err_t err = saved_word_read(fd, p->token, sizeof(p->token));
     close(fd);
+    if (err == E_RANGE)
+        return wrong(p->token_file, SAVED_WORD_UNDECODABLE);
     return err == E_OK
                ? EXIT_DONE
                : wrong(p->token_file, "the file contains no token; create one with 'ksctl token create'");

@@ -38,6 +38,14 @@ reload 1
 check "an edit at the primary is the next revision" netlab_wait 10 all_at 3
 check "its log says what changed, and who" netlab_wait 5 said 1 'POLICY_CHANGED: Policy revision 3 by reload at 10.1.11.2: group G1: tek.lifetime_s 7000, was 7200'
 
+# glibc loads a module for UTF-16, which the sandbox must allow.
+mark
+cp "$(conf 1)" "$NETLAB_DIR/plain.conf"
+iconv -f UTF-8 -t UTF-16 "$NETLAB_DIR/plain.conf" > "$(conf 1)"
+reload 1
+check "a running server reads the same file in UTF-16" netlab_wait 5 said 1 'POLICY_SAME.*revision 3'
+cp "$NETLAB_DIR/plain.conf" "$(conf 1)"
+
 # The same policy in the files of the others, as routers have it.
 for n in 2 3; do
     sed -n '/^psk = /p;/^groups = (/,/^);/p' "$(conf 1)" >> "$(conf $n)"

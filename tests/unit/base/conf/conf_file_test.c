@@ -30,7 +30,8 @@ static void a_file_that_cannot_be_parsed_says_where(void **state)
         {"a = 1;\ng = ( { b = 1; },\n{ b = 72", 3,
          "unexpected end of file: the bracket opened on line 3 is not closed"},
         {"g = ( { b = 1; } };\n", 1, "syntax error"},
-        {"PK\x03\x04 and so on", 0, "is an office document or another ZIP archive: save it as plain text"},
+        {"PK\x03\x04 and so on", 0,
+         "is an office document or another ZIP archive: save it as plain text in UTF-8"},
         {"a =\n((((((((((((((((1))))))))))))))));\nb = (((((((((((((((((1)))))))))))))))));", 3,
          "groups and lists are nested too deeply"},
     };

@@ -15,7 +15,9 @@ static uint8_t out[4096];
 
 static void assert_text(struct bytes file, struct bytes wanted)
 {
-    assert_int_equal(saved_text(file, out), wanted.len);
+    size_t len;
+    assert_null(saved_text(file, out, &len));
+    assert_int_equal(len, wanted.len);
     if (wanted.len > 0)
         assert_memory_equal(out, wanted.data, wanted.len);
 }
@@ -34,12 +36,22 @@ static void each_form_means_what_was_typed(void **state)
                       "a\0\xfc\0"),
                 BYTES("a\xc3\xbc"));
     assert_text(BYTES("\xfe\xff\0a\x20\x1c"), BYTES("a\xe2\x80\x9c"));
-    assert_text(BYTES("a\0b\0"), BYTES("ab"));
-    assert_text(BYTES("\0a\0b"), BYTES("ab"));
+    assert_text(BYTES("\xff\xfe"), BYTES(""));
+    assert_text(BYTES("\xfe\xff\0a\0\r\0\x1a"), BYTES("a\n"));
     assert_text(BYTES("\xff\xfe\x3d\xd8\x11\xdd"), BYTES("\xf0\x9f\x94\x91")); /* a key, of two units */
-    assert_text(BYTES("\xff\xfe\x3d\xd8"
-                      "a"),
-                BYTES("\xef\xbf\xbd\xef\xbf\xbd")); /* half of one, and half a unit */
+}
+
+static void undecodable_utf16_is_refused_with_the_cause(void **)
+{
+    const char *unmarked = "UTF-16 text without a byte-order mark", *damaged = "damaged UTF-16 text";
+    size_t len;
+    assert_string_equal(saved_text(BYTES("a\0b\0"), out, &len), unmarked);
+    assert_string_equal(saved_text(BYTES("\0a\0b"), out, &len), unmarked);
+    assert_string_equal(saved_text(BYTES("\xff\xfex\0y"), out, &len), damaged);        /* half a unit */
+    assert_string_equal(saved_text(BYTES("\xff\xfex\0\x3d\xd8"), out, &len), damaged); /* half a pair */
+    assert_string_equal(saved_text(BYTES("\xff\xfe\x3d\xd8x\0"), out, &len), damaged);
+    assert_string_equal(saved_text(BYTES("\xff\xfex\0\x11\xddy\0"), out, &len), damaged);
+    assert_int_equal(len, 0);
 }
 
 static void a_word_has_no_blanks_around_it(void **state)
@@ -117,6 +129,7 @@ static void a_token_is_read_from_a_file_of_any_form(void **state)
     assert_string_equal(word, "token");
     assert_err(read_from(BYTES(" \n"), word, sizeof(word)), E_MISSING);
     assert_string_equal(word, "");
+    assert_err(read_from(BYTES("t\0o\0\n\0"), word, sizeof(word)), E_RANGE);
     assert_err(read_from(BYTES("12345678"), word, sizeof(word)), E_LIMIT);
     assert_err(read_from(BYTES_OF(much), word, sizeof(word)), E_LIMIT);
     assert_err(saved_word_read(-1, word, sizeof(word)), E_IO);
@@ -145,9 +158,9 @@ static size_t put_unit(uint8_t *at, uint32_t unit, bool big)
     return 2;
 }
 
-static size_t as_utf16(const uint32_t *text, size_t count, bool big, bool mark, uint8_t *file)
+static size_t as_utf16(const uint32_t *text, size_t count, bool big, uint8_t *file)
 {
-    size_t len = mark ? put_unit(file, 0xfeff, big) : 0;
+    size_t len = put_unit(file, 0xfeff, big);
     for (size_t i = 0; i < count; i++) {
         if (text[i] >= 0x10000)
             len += put_unit(file + len, 0xd800 + ((text[i] - 0x10000) >> 10), big);
@@ -186,10 +199,11 @@ static void random_text_is_the_same_in_every_encoding(void **state)
         char wanted[257];
         uint8_t file[258];
         size_t count = draw(&seed, text), len = as_utf8(text, count, wanted);
-        bool big = run % 2 != 0, mark = run % 4 > 1;
-        size_t file_len = as_utf16(text, count, big, mark, file);
+        bool big = run % 2 != 0;
+        size_t file_len = as_utf16(text, count, big, file);
         assert_true(saved_text_room(file_len) <= sizeof(out));
-        size_t got = saved_text((struct bytes){file, file_len}, out);
+        size_t got;
+        assert_null(saved_text((struct bytes){file, file_len}, out, &got));
         if (got != len || memcmp(out, wanted, len) != 0)
             fail_msg("run %u: %zu octets became %zu, wanted %zu", run, file_len, got, len);
         assert_true(got <= saved_text_room(file_len));
@@ -208,10 +222,11 @@ static void random_octets_fit_the_room(void **state)
             file[i] = (uint8_t)((seed = seed * 1664525 + 1013904223) >> 24);
         if (len > 1 && run % 3 != 0)
             memcpy(file, run % 3 == 1 ? "\xff\xfe" : "\xfe\xff", 2);
-        size_t room = saved_text_room(len);
+        size_t room = saved_text_room(len), got;
         uint8_t *heap = malloc(room); /* watched by the sanitizer */
         assert_non_null(heap);
-        assert_true(saved_text((struct bytes){file, len}, heap) <= room);
+        const char *kind = saved_text((struct bytes){file, len}, heap, &got);
+        assert_true(got <= (kind == NULL ? room : 0));
         free(heap);
     }
 }
@@ -220,6 +235,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_form_means_what_was_typed),
+        cmocka_unit_test(undecodable_utf16_is_refused_with_the_cause),
         cmocka_unit_test(a_word_has_no_blanks_around_it),
         cmocka_unit_test(what_is_odd_in_a_key_is_named),
         cmocka_unit_test(a_token_is_read_from_a_file_of_any_form),
