@@ -33,14 +33,6 @@ static void on_policy(struct sim *s, struct member *m, const struct group_policy
     }
 }
 
-/* Told to members of this build: a list. To those of before, and to routers: a SAT for each key and permit. */
-static uint8_t level_of(const struct sim *s, const struct member *m)
-{
-    if (s->alike)
-        return PEER_LEVEL;
-    return m->router ? PEER_FOREIGN : m->old ? PEER_FIRST : PEER_LEVEL;
-}
-
 /* What it was told stands before the push that is going on, which comes at once behind the answer. That copy may be lost where the next one
  * comes before the new key's turn. */
 static void hear_push(struct sim *s, struct member *m)
@@ -107,7 +99,7 @@ void do_register(struct sim *s, struct member *m)
     struct command c = {.type = CMD_MEMBER_ADMITTED};
     struct apply_result result;
     struct group_policy policy = {0};
-    uint8_t level = level_of(s, m);
+    uint8_t level = m->router ? PEER_FOREIGN : PEER_LEVEL;
     bool follows = tek_limit_defers_to_push(group_of(s), level, s->now_ms);
     c.u.member_admitted =
         (struct cmd_member_admitted){.registered = {.group_id = 1,
@@ -135,8 +127,6 @@ void do_register(struct sim *s, struct member *m)
     m->seq = c.u.member_admitted.registered.offered_seq;
     m->late = false;
     m->unread_until_ms = unread_until_ms(s, &policy);
-    if (follows && level != PEER_FOREIGN && m->unread_until_ms == 0)
-        m->unread_until_ms = s->now_ms + 1000; /* no shorter time is told for the key before */
     if (strcmp(s->plant, "untold") == 0 && policy.tek_count > 1) {
         policy.teks[0] = policy.teks[policy.tek_count - 1];
         policy.tek_count = 1;
@@ -180,7 +170,7 @@ static void take_deletes(struct sim *s, struct member *m, const struct push_cont
         if (del->protocol == SAT_ESP && del->all) {
             tek_table_clear(&m->teks);
             m->settled_ms = UINT64_MAX;
-        } else if (del->protocol == SAT_ESP && m->old) {
+        } else if (del->protocol == SAT_ESP && m->router) {
             tek_table_delete(&m->teks, del->tek_spi);
         } else if (del->protocol == SAT_ESP) {
             tek_table_retire(&m->teks, del->tek_spi, 1000 * TEK_DELETED_KEEP_S_MIN, s->now_ms);
@@ -279,7 +269,7 @@ static bool is_overtaken(const struct sim *s, const struct member *from, const s
                          uint32_t spi)
 {
     const struct rekey_draft *draft = s->push.draft;
-    return spi == from->early_spi && (to->old || to->router) && draft != NULL && !s->push.had[from->index] &&
+    return spi == from->early_spi && to->router && draft != NULL && !s->push.had[from->index] &&
            timeline_spi_is_listed(draft->made.deletes, draft->made.delete_count, spi);
 }
 
@@ -331,7 +321,7 @@ void check(struct sim *s)
                 !started_during_deletion(s, from, &s->members[b], out->tek.spi) &&
                 !outruns_reset(s, from, &s->members[b]))
                 FAIL(s, "read", "member %u%s sends on %08x, which member %u%s has not", a,
-                     from->router ? " (router)" : "", out->tek.spi, b, s->members[b].old ? " (old)" : "");
+                     from->router ? " (router)" : "", out->tek.spi, b, s->members[b].router ? " (router)" : "");
         }
     }
 }

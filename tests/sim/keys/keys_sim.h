@@ -31,7 +31,7 @@ enum {
 
 struct member {
     unsigned index;
-    bool up, router, old;
+    bool up, router;
     bool greedy;              /* it registers all the time */
     uint64_t waits_since_ms;  /* it was told to wait for sender ids; 0: it has some, or asked for none */
     uint64_t unread_until_ms; /* see there */
@@ -86,7 +86,7 @@ struct past {
 struct sim {
     uint64_t seed;
     bool trace;
-    bool alike; /* all members tell the level of this build, and are told lists of entries */
+    bool alike; /* All members are gm-agents. */
     const char *plant;
     struct ks_state state;
     struct wrap_key wrap;

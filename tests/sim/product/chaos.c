@@ -110,7 +110,8 @@ static void rekey_now(struct sim *sim)
     struct sim_server *s = some_server(sim);
     if (s == NULL)
         return;
-    err_t err = core_rekey(s->core, SIM_GROUP, NULL, NULL);
+    err_t err =
+        core_ask_keys(s->core, SIM_GROUP, &(struct core_key_request){.what = REQUEST_REKEY}, NULL, NULL);
     sim_trace(sim, "operator: rekey at server %d: %s", s->index, err_text(err));
     shell_turn_soon(s);
 }

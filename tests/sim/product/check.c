@@ -170,8 +170,8 @@ static void on_rekey(struct sim_server *s, const struct cmd_rekey *r, const stru
     sim->counts.rekeys++;
     sim->group_id = group->record.id;
     bool pushes = r->kind != REKEY_INITIAL;
-    /* Since level 2 each rekey but the first has a number of its own, also one that members come for. */
-    bool counts = pushes || (group->has_keys && sim->push_count > 0);
+    /* Each rekey but the first has its own number, even one that members fetch by registering. */
+    bool counts = pushes || sim->push_count > 0;
     bool skips = r->kind == REKEY_RESET && sim->reset_may_skip && r->seq > sim->group_seq;
     sim->reset_may_skip &= r->kind != REKEY_RESET;
     SIM_CHECK(sim, "I2", r->seq == sim->group_seq + counts || skips, "sequence number %u after %u", r->seq,
@@ -207,9 +207,9 @@ static void on_registered(struct sim_server *s, const struct cmd_member_register
     SIM_CHECK(sim, "members", member >= 0 && server >= 0, "a registration of nobody");
     sim->registered[server][member]++;
     sim->member_of[member] = true;
-    /* Since level 2 ids run round: an epoch is one time round, or what a mode without them ended. */
+    /* Sender IDs wrap around. An epoch ends when they do, or with a cipher mode that needs none. */
     const struct sid_window *sids = &result->group->keys.sids;
-    if (result->group->has_keys && result->member->record.sid_count != 0) {
+    if (result->member->record.sid_count != 0) {
         sim->sid_restarts += sids->next <= sim->sid_next;
         sim->sid_next = sids->next;
     }

@@ -166,7 +166,7 @@ static bool is_unaware(const struct sim_member *m)
         return true;
     for (size_t i = sim->push_count; i-- > 0 && sim->pushes[i].seq > m->told_seq;)
         if (!sim->pushes[i].calls && has_missed(m, &sim->pushes[i]))
-            return m->router != NULL && !m->by_delay;
+            return m->router != NULL;
     return false;
 }
 
@@ -233,7 +233,7 @@ static void check_policy(struct sim *sim)
 static bool is_late(const struct sim_member *m)
 {
     const struct sim *sim = m->sim;
-    if (m->router == NULL || m->by_delay)
+    if (m->router == NULL)
         return false;
     for (size_t i = sim->push_count; i-- > 0 && sim->pushes[i].seq > router_seq(m->router);)
         if (sim->now_ms < sim->pushes[i].at_ms + sim->pushes[i].repeats_ms)
@@ -246,7 +246,7 @@ static bool is_late(const struct sim_member *m)
 static bool is_early(const struct sim_member *from, const struct sim_member *to, uint32_t spi)
 {
     const struct sim *sim = from->sim;
-    if (from->router == NULL || from->by_delay)
+    if (from->router == NULL)
         return false;
     for (const struct sim_push *push = sim->pushes; push < sim->pushes + sim->push_count; push++)
         if (push->tek_spi == spi && push->expires_early && !push->calls)

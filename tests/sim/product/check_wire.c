@@ -60,7 +60,7 @@ void check_commit_secrets(struct sim_server *s, struct bytes encoded)
     if (group != NULL)
         add_runway(s, group);
     if (group != NULL && group->record.generation != sim->secret_generation &&
-        key_download_build(state, group, cluster_wrap_key(s->cluster), NULL, PEER_FIRST, CONTACT_WHOLE,
+        key_download_build(state, group, cluster_wrap_key(s->cluster), NULL, PEER_LEVEL, CONTACT_WHOLE,
                            cluster_now_ms(s->cluster), &policy) == E_OK) {
         sim->secret_generation = group->record.generation;
         for (size_t i = 0; i < policy.tek_count; i++)

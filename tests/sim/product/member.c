@@ -172,23 +172,22 @@ void member_init(struct sim *sim, int index)
         near_first(m, first);
 }
 
-/* A new installation has only gm-agents. Otherwise, a third each are gm-agents, routers and older agents. */
+/* A new installation has only gm-agents. Otherwise, half of the members are third-party routers. */
 static bool is_router(struct sim_member *m)
 {
     uint64_t faces[] = {m->sim->seed, (uint64_t)m->index};
-    unsigned kind = (unsigned)(sim_hash(faces, sizeof(faces), 848) >> 8) % 3;
-    m->by_delay = kind == 2;
+    bool is_drawn = (sim_hash(faces, sizeof(faces), 848) >> 8) % 2 == 0;
     if (m->sim->op == NULL || settings_are(SETTINGS_SHIPPED))
         return false;
-    settings_note("members", "routers and older agents");
-    return kind != 0 && !m->config.gikev2 && !m->lacks_ppk;
+    settings_note("members", "routers");
+    return is_drawn && !m->config.gikev2 && !m->lacks_ppk;
 }
 
 const char *member_kind(const struct sim_member *m)
 {
     if (m->config.gikev2)
         return "G-IKEv2";
-    return m->router == NULL ? "gm-agent" : m->by_delay ? "gm-agent of before" : "router";
+    return m->router == NULL ? "gm-agent" : "router";
 }
 
 void member_start(struct sim_member *m)

@@ -32,7 +32,6 @@ struct sim_member {
     bool has_out;
     uint32_t out_spi;
     struct router *router;  /* NULL: it is a gm-agent */
-    bool by_delay;          /* of a router: see router.h */
     struct thief *thief;    /* NULL: nobody has put it out */
     uint64_t deadline_ms;   /* of its revocation */
     bool unsure;            /* it is being put out or let in again, and the answer is not there */

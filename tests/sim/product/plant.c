@@ -196,7 +196,7 @@ void plant_job(struct sim_server *s, struct job *job, bool before)
     if (s->sim->plant != PLANT_I2 || !draft->needs_push)
         return;
     draft->command.seq += before ? -1u : 1u;
-    draft->content.seq += before ? -1u : 1u; /* what counts since level 2 */
+    draft->content.seq += before ? -1u : 1u;
 }
 
 /* ---- I3: applying reads the clock ---- */
@@ -331,7 +331,7 @@ size_t plant_sending(struct sim_server *s, struct bytes datagram, uint8_t *out, 
     plant_gikev2_sending(s, out, w.len);
     if (s->sim->plant == PLANT_I7 && datagram.len > 18 && datagram.data[18] == EXCHANGE_PULL &&
         group != NULL &&
-        key_download_build(cluster_state(s->cluster), group, cluster_wrap_key(s->cluster), NULL, PEER_FIRST,
+        key_download_build(cluster_state(s->cluster), group, cluster_wrap_key(s->cluster), NULL, PEER_LEVEL,
                            CONTACT_WHOLE, cluster_now_ms(s->cluster), &policy) == E_OK)
         write_bytes(&w, secret_view(&policy.teks[0].key));
     group_policy_close(&policy);

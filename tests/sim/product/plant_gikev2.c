@@ -49,7 +49,7 @@ static void keep_evicted(struct sim_server *s, const struct command *command)
             session->channels[SESSION_GROUP_MAX - 1] = session->updating = NULL;
         }
         if (command->type == CMD_KEYS_MADE && ks_group_member(group, &peer) == NULL &&
-            key_download_build(state, group, cluster_wrap_key(s->cluster), NULL, PEER_FIRST, CONTACT_WHOLE,
+            key_download_build(state, group, cluster_wrap_key(s->cluster), NULL, PEER_LEVEL, CONTACT_WHOLE,
                                cluster_now_ms(s->cluster), &policy) == E_OK) {
             policy.has_kek = false;
             send_rekey(s, session, &(struct push_content){.seq = group->record.seq, .policy = &policy});

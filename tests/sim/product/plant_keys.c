@@ -50,7 +50,7 @@ static void hurry(struct sim_server *s, struct rekey_draft *draft)
 void plant_draft(struct sim_server *s, struct rekey_draft *draft)
 {
     enum sim_plant plant = s->sim->plant;
-    bool pushes_key = draft->is_made && draft->command.has_tek && !draft->made.is_reset;
+    bool pushes_key = draft->command.has_tek && !draft->made.is_reset;
     if (plant == PLANT_EARLY && pushes_key) {
         draft->made.activate_ms = cluster_now_ms(s->cluster);
         draft->policy.activation_s = 0;

@@ -16,8 +16,7 @@ enum {
 
 struct router_key {
     struct tek tek;
-    uint64_t from_ms;  /* by_delay: sent on since then */
-    bool receive_only; /* not listed any more; by_delay: a newer one took over before its turn */
+    bool receive_only; /* not listed any more */
     uint64_t ends_ms;
     unsigned counter; /* which of its counters: one that begins again is another one */
 };
@@ -62,26 +61,10 @@ static const struct router_key *first_to_end(const struct router *r, uint64_t at
     return first != NULL ? first : last;
 }
 
-static const struct router_key *newest_active(const struct router *r, uint64_t at_ms)
-{
-    const struct router_key *active = NULL, *waiting = NULL;
-    for (size_t i = 0; i < r->count; i++) {
-        const struct router_key *key = &r->keys[i];
-        if (key->ends_ms <= at_ms || key->receive_only)
-            continue;
-        if (key->from_ms <= at_ms && (active == NULL || key->from_ms > active->from_ms ||
-                                      (key->from_ms == active->from_ms && key->ends_ms > active->ends_ms)))
-            active = key;
-        if (key->from_ms > at_ms && (waiting == NULL || key->from_ms < waiting->from_ms))
-            waiting = key;
-    }
-    return active != NULL ? active : waiting;
-}
-
 void router_keys(const struct sim_member *m, uint64_t at_ms, struct sim_keys *out)
 {
     const struct router *r = m->router;
-    const struct router_key *send = m->by_delay ? newest_active(r, at_ms) : first_to_end(r, at_ms);
+    const struct router_key *send = first_to_end(r, at_ms);
     *out = (struct sim_keys){0};
     for (size_t i = 0; i < r->count; i++)
         if (r->keys[i].ends_ms > at_ms)
@@ -118,19 +101,14 @@ static struct router_key *place(struct router *r, uint32_t spi)
     return &r->keys[r->count++];
 }
 
-static void take_key(struct sim_member *m, const struct tek *tek, uint64_t now_ms, uint64_t from_ms,
-                     bool pushed)
+static void take_key(struct sim_member *m, const struct tek *tek, uint64_t now_ms, bool pushed)
 {
     struct router *r = m->router;
     struct router_key *key = place(r, tek->spi);
     bool is_new = key->tek.spi == 0;
     if (is_new || pushed)
         key->counter = ++r->counters;
-    if (is_new)
-        key->from_ms = from_ms;
     key->receive_only = false;
-    for (size_t i = 0; i < r->count && is_new && pushed && m->by_delay; i++)
-        r->keys[i].receive_only |= r->keys[i].from_ms > from_ms;
     key->tek = *tek;
     key->ends_ms = now_ms + (uint64_t)tek->lifetime_s * 1000;
 }
@@ -138,19 +116,10 @@ static void take_key(struct sim_member *m, const struct tek *tek, uint64_t now_m
 static void take_policy(struct sim_member *m, const struct group_policy *policy, uint64_t now_ms, bool pushed)
 {
     struct router *r = m->router;
-    const struct tek *longest = NULL;
-    uint64_t delay_ms = (uint64_t)(policy->has_delays ? policy->activation_s : 0) * 1000;
-    m->by_delay &= policy->has_delays || policy->tek_count == 0; /* Without a GAP, only lifetimes are left. */
-    for (size_t i = 0; i < policy->tek_count; i++)
-        if (longest == NULL || policy->teks[i].lifetime_s >= longest->lifetime_s)
-            longest = &policy->teks[i];
     for (size_t i = 0; i < r->count && !pushed && policy->tek_count != 0; i++)
         r->keys[i].receive_only = true;
-    for (size_t i = 0; i < policy->tek_count; i++) {
-        const struct tek *tek = &policy->teks[i];
-        bool waits = pushed || (tek == longest && policy->tek_count > 1);
-        take_key(m, tek, now_ms, now_ms + (waits ? delay_ms : 0), pushed);
-    }
+    for (size_t i = 0; i < policy->tek_count; i++)
+        take_key(m, &policy->teks[i], now_ms, pushed);
     if (policy->has_kek)
         r->group = addr_is_multicast(&policy->rekey_dst.addr) ? policy->rekey_dst : (struct endpoint){0};
 }

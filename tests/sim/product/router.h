@@ -3,9 +3,7 @@
  *   sends on the one that ends first, and leaves it ROUTER_CHANGE_S before its end, whatever delay was told;
  *   does not send on a key that its latest registration did not list;
  *   starts the counter of a key again that a push tells once more;
- *   keeps one push number over all KEKs, and registers again when its last key is near its end.
- * With sim_member.by_delay it models an older gm-agent, which sends with the newest key whose activation delay has passed. That needs
- * the GAP payload: after a key without one, the member is a router until it restarts. */
+ *   keeps one push number over all KEKs, and registers again when its last key is near its end. */
 #ifndef TESTS_SIM_PRODUCT_ROUTER_H
 #define TESTS_SIM_PRODUCT_ROUTER_H
 

@@ -135,7 +135,7 @@ err_t server_propose(struct sim_server *s, const struct command *command, cluste
         s->sim->members[check_member_by_identity(s->sim, &command->u.member_admitted.registered.identity)]
                 .router != NULL) {
         corrected = *command;
-        corrected.u.member_admitted.peer_level = PEER_MODES;
+        corrected.u.member_admitted.peer_level = PEER_FOREIGN;
         command = &corrected;
     }
     err_t err = command_encode(&w, command, cluster_state(s->cluster)->level);

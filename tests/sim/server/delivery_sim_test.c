@@ -122,7 +122,7 @@ static void world_open(const struct scenario *s, enum plant plant)
                            .offered_generation = group->record.generation},
             .proof = PROOF_PSK,
             .proof_tag = ks_claim_tag(&rig->state, PROOF_PSK, &at.addr),
-            .peer_level = i % 100 < s->mute_percent ? PEER_FOREIGN : PEER_ENTRIES};
+            .peer_level = i % 100 < s->mute_percent ? PEER_FOREIGN : PEER_LEVEL};
         rig_apply(rig, &command, NULL, NULL);
     }
     assert_int_equal(group->members.count, s->members);
@@ -148,7 +148,8 @@ static struct outcome rekey(void)
     w.sent = w.ack_count = 0;
     w.missing = w.s.members * (100 - w.s.offline_percent) / 100;
     w.link = (struct sim_uplink){.kbit_s = w.s.kbit_s, .queue_ms = w.s.queue_ms != 0 ? w.s.queue_ms : 50};
-    assert_ok(core_rekey(w.rig->core, "G1", NULL, NULL));
+    assert_ok(
+        core_ask_keys(w.rig->core, "G1", &(struct core_key_request){.what = REQUEST_REKEY}, NULL, NULL));
     rig_settle(w.rig);
     assert_true(group->pushing);
     struct outcome o = {.activation_ms = group->keys.schedules[group->keys.schedule_count - 1].activate_ms -
@@ -250,7 +251,7 @@ static void renewal_ends_before_routers_register_again(void **state)
     assert_int_equal(w.missing, 0);
     assert_true(w.sent >= 2 * w.s.members);
     struct group_policy policy;
-    assert_ok(key_download_build(&w.rig->state, group, NULL, NULL, PEER_FIRST, CONTACT_WHOLE, rig_wall(w.rig),
+    assert_ok(key_download_build(&w.rig->state, group, NULL, NULL, PEER_LEVEL, CONTACT_WHOLE, rig_wall(w.rig),
                                  &policy));
     assert_true(policy.deactivation_s > policy.activation_s + timing_delivery_s(group));
     rig_free(w.rig);

@@ -6,7 +6,7 @@
 #include "tests/sim/product/revocation/world.h"
 
 enum {
-    MANY_BRANCHES = 600, /* In two groups, they exceed the 1,024 bars that cluster level 3 has room for. */
+    MANY_BRANCHES = 600, /* In two groups, they need more than 1,024 bars. */
 };
 
 /* ---- installing routers ---- */
