@@ -25,7 +25,7 @@ target_link_libraries(sim_server_announce_sim_test PRIVATE sim_settings)
 # sim/product: the whole product in one program, on a simulated loop, network and disk. It brings its own
 # cluster_loop, raft_transport and join port, and the linker takes those before the library's.
 file(GLOB sim_sources CONFIGURE_DEPENDS sim/product/*.c sim/product/promise/*.c sim/product/revocation/*.c
-     sim/product/one_cluster/*.c sim/product/outage/*.c sim/product/paths/*.c)
+     sim/product/one_cluster/*.c sim/product/outage/*.c sim/product/paths/*.c sim/product/conversion/*.c)
 list(FILTER sim_sources EXCLUDE REGEX "_test\\.c$")
 set(product_sim sim_fast)
 if(QUORATE_SANITIZE)
@@ -34,7 +34,7 @@ endif()
 add_executable(${product_sim} ${sim_sources})
 target_link_libraries(${product_sim} PRIVATE sim_settings)
 target_compile_options(${product_sim} PRIVATE ${skipped_passes})
-target_link_options(${product_sim} PRIVATE -Wl,--wrap=getrandom,--wrap=wal_open)
+target_link_options(${product_sim} PRIVATE -Wl,--wrap=getrandom,--wrap=wal_open,--wrap=gate_step)
 add_executable(sim_product_linear_test sim/product/linear_test.c sim/product/linear.c)
 target_link_libraries(sim_product_linear_test PRIVATE quorate_testlib)
 quorate_test(unit sim_product_linear_test LIMIT_S 300 COMMAND sim_product_linear_test)
@@ -80,6 +80,7 @@ sim_test(sample_product sim_fast --seeds 1..3)
 foreach(mode operator wan edits gikev2 revocation one-cluster outage)
     sim_test(sample_product_${mode} sim_fast --${mode} --seeds 1..3)
 endforeach()
+sim_test(sample_product_conversion sim_fast --conversion --seeds 1..20)
 
 # Random faults, without and with an operator. Only the long tier runs the shards after the first.
 foreach(first RANGE 1 1000 50)
@@ -179,6 +180,11 @@ endforeach()
 sim_test(sim_product_finds_undamped-log sim_fast --paths --plant undamped-log --only flapping_site,dead,ipv4 --seeds 1..2)
 sim_test(sim_product_paths_long_seeds sim_fast --paths --seeds 21..120)
 sim_test(sim_product_paths_long_day sim_fast --paths --only lossy_day --seeds 1..2)
+
+# Crashes during the conversion of an older release's data.
+sim_test(sim_product_conversion sim_fast --conversion --seeds 21..120)
+sim_test(sim_product_sanitized_conversion sim --conversion --seeds 121..124)
+sim_test(sim_product_finds_hidden-gap sim_fast --conversion --plant hidden-gap)
 
 # G-IKEv2 members, alone and together with GDOI members.
 sim_test(sim_product_gikev2 sim_fast --gikev2 --seeds 1..16)

@@ -6,7 +6,7 @@
 set -euo pipefail
 directory=${1:?usage: traces.sh DIRECTORY [COUNT]}
 count=${2:-1000}
-modes=(chaos operator edits gikev2 revocation one-cluster outage paths wan)
+modes=(chaos operator edits gikev2 revocation one-cluster outage paths wan conversion)
 run=$(dirname "$0")/run
 
 # Removes what depends on the host: wall-clock times, running times and the name of the temporary directory.

@@ -321,7 +321,8 @@ void check(struct sim *s)
                 !started_during_deletion(s, from, &s->members[b], out->tek.spi) &&
                 !outruns_reset(s, from, &s->members[b]))
                 FAIL(s, "read", "member %u%s sends on %08x, which member %u%s has not", a,
-                     from->router ? " (router)" : "", out->tek.spi, b, s->members[b].router ? " (router)" : "");
+                     from->router ? " (router)" : "", out->tek.spi, b,
+                     s->members[b].router ? " (router)" : "");
         }
     }
 }

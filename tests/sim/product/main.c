@@ -11,6 +11,7 @@
  *   sim --outage ...                runs that test the promise "The network outlives its key servers" (outage/outage.h)
  *   sim --paths ...                 runs that test the alarms for paths between sites (paths/paths.h)
  *       --only ACTION               with just this action or scenario
+ *   sim --conversion ...            runs that start on the data of an older release (conversion/conversion.h)
  *   sim --settings KIND ...         every seed has shipped, shortened or varied settings (../settings.h)
  *   sim --operator ...              the same with an operator at work (operator.c)
  *       --without ACTS              who leaves out some acts, by bit; --shorter finds out which can be */
@@ -24,6 +25,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/sim/product/conversion/conversion.h"
 #include "tests/sim/product/one_cluster/one_cluster.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/outage/outage.h"
@@ -203,7 +205,8 @@ static int usage(void)
 {
     fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--power-cuts] "
                     "[--wan] [--gikev2] [--revocation | --one-cluster | --outage | --paths [--only ACTION]] "
-                    "[--settings shipped|shortened|varied] [--operator [--without ACTS] [--shorter]]\n");
+                    "[--conversion] [--settings shipped|shortened|varied] "
+                    "[--operator [--without ACTS] [--shorter]]\n");
     return 2;
 }
 
@@ -236,6 +239,8 @@ int main(int argc, char **argv)
             promise = outage_seeds;
         } else if (strcmp(argv[i], "--paths") == 0) {
             promise = paths_seeds;
+        } else if (strcmp(argv[i], "--conversion") == 0) {
+            promise = conversion_seeds;
         } else if (strcmp(argv[i], "--settings") == 0 && i + 1 < argc) {
             if (!settings_force(argv[++i]))
                 return usage();

@@ -12,7 +12,17 @@
 #include "server/group/group_internal.h"
 #include "tests/sim/product/sim.h"
 
-enum by { BY_CHAOS, BY_OPERATOR, BY_EDITORS, BY_WAN, BY_GIKEV2, BY_OUTAGE, BY_REVOCATION, BY_PATHS };
+enum by {
+    BY_CHAOS,
+    BY_OPERATOR,
+    BY_EDITORS,
+    BY_WAN,
+    BY_GIKEV2,
+    BY_OUTAGE,
+    BY_REVOCATION,
+    BY_PATHS,
+    BY_CONVERSION,
+};
 
 /* A bug is found by what it breaks, in a run of that kind. */
 static const struct {
@@ -92,6 +102,8 @@ static const struct {
     [PLANT_UNLOGGED_CLEARING] = {"unlogged-clearing", "problems clear", BY_PATHS},
     [PLANT_FALSE_CLEARING] = {"false-clearing", "no false clearing", BY_PATHS},
     [PLANT_UNDAMPED_LOG] = {"undamped-log", "bounded log", BY_PATHS},
+    /* This needs --conversion; see conversion/run.c. */
+    [PLANT_HIDDEN_GAP] = {"hidden-gap", "nonce", BY_CONVERSION},
 };
 
 const char *plant_name(enum sim_plant plant)

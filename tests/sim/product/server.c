@@ -184,7 +184,7 @@ static err_t open_cluster(struct sim_server *s)
                                       .clock = &s->clock,
                                       .rng = &s->rng,
                                       .loop = (struct uv_loop_s *)(void *)s,
-                                      .snapshot_entries = 40,
+                                      .snapshot_entries = s->sim->keeps_log ? 0 : 40,
                                       .wal_segment_len = SIM_SEGMENT,
                                       .disk = &s->disk.ops,
                                       .build = s->build,

@@ -16,7 +16,8 @@
  *   upgrade.c servers of two builds, and what must hold among them
  *   operator.c a run with an operator who does all he may; operator_acts.c, operator_edit.c
  *   gikev2.c  G-IKEv2 members in any run; check_gikev2.c, plant_gikev2.c
- *   promise/  runs that test a promise, with their own members and checks: revocation/, one_cluster/, outage/, paths/
+ *   promise/  runs that test a promise, with their own members and checks: revocation/, one_cluster/, outage/, paths/,
+ *             conversion/
  *   editors.c people who change the policy by acts, instead of client.c
  *   client.c  operators whose calls are recorded; linear.c judges them
  *   check.c   what must always hold, with check_wire.c, check_minority.c,
@@ -194,6 +195,7 @@ struct sim {
     struct estate *one_cluster;
     struct trial *outage;
     struct network *paths;
+    bool keeps_log; /* Servers that start take no snapshots. */
 };
 
 /* In a run that lasts many minutes, the servers exchange fewer heartbeats. */

@@ -42,7 +42,8 @@ static void answer(struct rest_call *call, const struct reply *reply)
     call->response = json_incref(reply->body);
     call->file = sim_copy(reply->octets);
     call->file_len = reply->octets.len;
-    call->server->sim->promise->answered(call);
+    if (call->server->sim->promise->answered != NULL)
+        call->server->sim->promise->answered(call);
 }
 
 void op_finish(struct op *op, err_t err)
