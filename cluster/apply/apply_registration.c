@@ -126,7 +126,7 @@ static err_t store_member(struct ks_apply *a, struct ks_group *group,
     r->peer_level = admitted->peer_level;
     r->sid_count = grant->sid_count;
     r->first_sid = grant->first_sid;
-    r->draws = grant->draws;
+    r->draws = r->proof != PROOF_UNKNOWN ? grant->draws : 0; /* A row without a proof does not store it. */
     r->seq_base = c->offered_seq;
     member_index_add(group, member);
     capacity_member_changed(a->state, group, member);
