@@ -1,0 +1,92 @@
+# shellcheck shell=bash
+# Starts, queries and deletes the key server containers of this host.
+
+compose() { (cd "$dir" && $COMPOSE "$@"); }
+ksctl_at() { docker exec "quorate-ks$1" ksctl "${@:2}"; }
+has_volume() { docker volume inspect "quorate_ks$1" > /dev/null 2>&1; }
+
+# Prefers a local server that is ready to one that is only running.
+running_server() {
+    local probe n
+    for probe in readyz livez; do
+        for n in $(local_servers); do
+            if ksctl_at "$n" show $probe > /dev/null 2>&1; then echo "$n" && return; fi
+        done
+    done
+    die "no key server is running on this host; run: $self up"
+}
+
+# A new node key could not decrypt an existing volume.
+check_node_keys() {
+    local n
+    for n in $(local_servers); do
+        if has_volume "$n" && [ ! -s "$dir/ks$n/node.key" ]; then
+            die "volume quorate_ks$n exists, but its key $dir/ks$n/node.key is missing; restore the key or replace the server"
+        fi
+    done
+}
+
+write_secrets() {
+    local n secret=${QUORATE_BOOTSTRAP_SECRET:-}
+    [ -z "$secret" ] || write_secret "$dir/bootstrap.secret" "$secret"
+    for n in $(local_servers); do
+        if [ -e "$dir/ks$n/bootstrap.secret" ] && ! cmp -s "$dir/bootstrap.secret" "$dir/ks$n/bootstrap.secret"; then
+            compose stop "ks$n" # so that it starts with the corrected secret
+        fi
+        ensure_server_secrets "$dir" "$n"
+        [ -z "${QUORATE_JOIN_TOKEN:-}" ] || write_secret "$dir/ks$n/join.token" "$QUORATE_JOIN_TOKEN"
+    done
+}
+
+# wait_ready N SECONDS: reports each new reason for waiting, and fails early if the server keeps exiting.
+wait_ready() {
+    local end=$((SECONDS + $2)) status reason shown='' restarts now
+    restarts=$(docker inspect -f '{{.RestartCount}}' "quorate-ks$1")
+    until status=$(ksctl_at "$1" json show readyz 2> /dev/null); do
+        reason=$(sed -n 's/^ *"reason": "\(.*\)",\?$/\1/p' <<< "$status")
+        if [ -n "$reason" ] && [ "$reason" != "$shown" ]; then echo "ks$1: $reason" && shown=$reason; fi
+        now=$(docker inspect -f '{{.RestartCount}}' "quorate-ks$1")
+        if [ $SECONDS -ge $end ] || [ "$now" -gt $((restarts + 1)) ]; then
+            docker logs --tail 10 "quorate-ks$1" >&2
+            die "ks$1 is not ready; its last log lines are above"
+        fi
+        sleep 1
+    done
+}
+
+sees_all() { [ "$(nodes "$1" 2> /dev/null | grep -c ' up ')" -ge 3 ]; }
+
+# A running cluster is updated one server at a time, so that it keeps its quorum.
+start_servers() {
+    local n stopped=() running=()
+    for n in 3 2 1; do
+        if is_single_host && ksctl_at $n show readyz > /dev/null 2>&1; then running+=("$n"); else stopped+=("$n"); fi
+    done
+    if [ ${#running[@]} -ge 2 ]; then
+        for n in "${stopped[@]}" "${running[@]}"; do
+            compose up -d "ks$n"
+            wait_ready "$n" 120
+            retry 60 sees_all "$n" || die "ks$n did not reconnect; the remaining servers were not updated"
+        done
+    else
+        compose up -d
+    fi
+}
+
+delete_server() { # N
+    stop_timers # The backup timer may use the volume.
+    docker rm -f "quorate-ks$1" > /dev/null 2>&1 || true
+    if has_volume "$1"; then docker volume rm "quorate_ks$1" > /dev/null; fi
+    rm -f "$dir/ks$1/node.key" "$dir/ks$1/join.token"
+}
+
+destroy() {
+    local n
+    [ "$*" = --yes ] || die "this permanently deletes the key servers of this host; confirm with: $0 destroy --yes"
+    for n in 1 2 3; do delete_server $n; done
+    rm -f "$dir"/{.env,compose.yaml,ca.pem,viewer.token,viewer.name,initial-policy.conf,bootstrap.secret} "$dir"/ks?/bootstrap.secret
+    for n in ksctl ksd; do ! is_wrapper "$bin_dir/$n" || rm "$bin_dir/$n"; done
+    rm -f "$dir/bin/quorate" "${MODULES[@]/#/"$dir"/bin/}" "$dir"/timers/{backup,crl}/status
+    [ ! -d "$dir/bin" ] || rmdir --ignore-fail-on-non-empty "$dir/bin"
+    echo "The key servers are deleted. The backup key, the backups and your own files remain in $dir."
+}
