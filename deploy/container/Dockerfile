@@ -21,8 +21,9 @@ RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_
 
 FROM ${BASE} AS ksd
 # The shared libraries are those that the packages depend on. ksd works with one upstream version of libraft only.
+# The scripts in deploy/container use this jq, so that the host needs none.
 RUN apt-get update -qq && \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ca-certificates curl openssl \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ca-certificates curl jq openssl \
         libcap-ng0 libcap2-bin libconfig11 libcsv3 libcurl4t64 \
         libjansson4 liblmdb0 libmicrohttpd12t64 'libraft0=0.22.1-*' libseccomp2 libssl3t64 libuv1t64 zlib1g > /dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* && \

@@ -59,3 +59,10 @@ memlock_limit() {
     "${run[@]}" "$image" -c 'echo $(($(ulimit -l) * 1024))' || die "cannot run the image $image"
     echo "Warning: Docker cannot lift the locked-memory limit. Disable or encrypt swap to keep keys off the disk." >&2
 }
+
+# Builds or fetches the image of "up", and sets memlock.
+prepare_image() {
+    [ "$image" != "$LOCAL_IMAGE" ] || docker_build "$LOCAL_IMAGE" -f "$here/Dockerfile" --target ksd -t "$LOCAL_IMAGE"
+    memlock=$(memlock_limit)
+    image_has_jq || die "the image $image lacks jq, so it is older than this script; pass this release's image with --image"
+}

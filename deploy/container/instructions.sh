@@ -20,7 +20,7 @@ print_api_access() { # N
 
 default_group() { # N
     local names
-    names=$(ksctl_at "$1" json show groups | sed -n 's/^      "name": "\(.*\)",$/\1/p' | paste -sd,) || return 1
+    names=$(query "$1" '[.[].group.name] | join(",")' show groups) || return 1
     [[ ,$names, != *,G1,* ]] || names=G1
     [[ -n $names && $names != *,* ]] || die "select a group (configured: ${names:-none}) with: ksctl enrol command GROUP ADDRESS"
     echo "$names"
@@ -28,19 +28,19 @@ default_group() { # N
 
 # print_branch N ADDRESS: a token would readmit a removed router, so repeating "up" creates one only for a branch that is still to be added.
 print_branch() {
-    local group barred enrolments command
+    local group barred enrolment command
     group=$(default_group "$1")
-    barred=$(ksctl_at "$1" json members barred "$group")
-    enrolments=$(ksctl_at "$1" enrol list | awk -v address="$2" '$1 == address { print $3, $4 }')
-    if [[ $barred = *"\"$2\""* ]]; then
+    barred=$(query "$1" '.barred[] | .identity, .address' members barred "$group")
+    enrolment=$(query "$1" ".enrolments[] | select(.member == \"$2\")"' | "\(.has_key) \(.token_state)"' enrol list)
+    if grep -qxF "$2" <<< "$barred"; then
         printf '\n%s\n' "The branch $2 was removed. To admit it again, run: ksctl enrol command $group $2"
-    elif [[ $enrolments = enrolled* ]]; then
+    elif [[ $enrolment = true* ]]; then
         printf '\n%s\n' "The branch $2 is already enrolled. To enrol it again, run: ksctl enrol command $group $2"
     else
         command=$(ksctl_at "$1" enrol command "$group" "$2")
         printf '\nTo add the branch %s, copy the package:\n\n  scp %q %s:\n' "$2" "$(package_path)" "$2"
         printf '\nThen run on the branch, as root:\n\n  apt install ./%s\n  %s\n' $PACKAGE "$command"
-        [[ $enrolments != *unused ]] || printf '\n%s\n' "This token replaces the branch's earlier one."
+        [[ $enrolment != *unused ]] || printf '\n%s\n' "This token replaces the branch's earlier one."
     fi
 }
 

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Functions shared by the scripts in this directory. The caller defines "ksctl_at N ARGUMENT...", which runs ksctl on server N.
+# Functions shared by the scripts in this directory. The caller defines "ksctl_at N ARGUMENT...", which runs ksctl on server N,
+# and "jq_at N ARGUMENT...", which runs the image's jq while that server is up.
 
 die() {
     echo "${0##*/}: $*" >&2
@@ -118,23 +119,16 @@ write_api_access() {
     [ -z "$note" ] || printf '\n%s\n' "$note"
 }
 
+# query N FILTER COMMAND...: applies a jq filter to the output of a ksctl command on server N.
+query() {
+    local json
+    json=$(ksctl_at "$1" json "${@:3}") && jq_at "$1" -r "$2" <<< "$json"
+}
+
 # nodes N: one line "ID HOST:PORT up|down NAME" for each key server, as server N sees it.
 nodes() {
-    ksctl_at "$1" json cluster status | awk -F'"' '
-        $2 == "nodes" { in_nodes = 1 }
-        !in_nodes { next }
-        $2 == "node_id" { id[++n] = $4 }
-        $2 == "name" { name[n] = $4 }
-        $2 == "cluster_endpoint" { endpoint[n] = $4 }
-        $2 == "host" { host[n] = $4 }
-        ($2 == "self" || $2 == "connected") && /true/ { up[n] = 1 }
-        /^  \]/ { in_nodes = 0 }
-        END {
-            for (i = 1; i <= n; i++) {
-                if (host[i] != "") sub(/.*:/, host[i] ":", endpoint[i])
-                print id[i], endpoint[i], (up[i] ? "up" : "down"), name[i]
-            }
-        }'
+    query "$1" '.nodes[] | (if .host then "\(.host):\(.cluster_endpoint | split(":")[-1])" else .cluster_endpoint end) as $endpoint
+        | [.node_id, $endpoint, if .self or .connected then "up" else "down" end, .name] | join(" ")' cluster status
 }
 
 # can_spare N HOST:PORT: does server N see a majority that does not include that server?
@@ -147,4 +141,4 @@ remove_node() {
     for id in $ids; do ksctl_at "$1" cluster remove "$id" || return 1; done
 }
 
-has_three_voters() { [[ $(ksctl_at "$1" json cluster status) =~ \"voters\":\ [3-9] ]]; }
+has_three_voters() { [ "$(query "$1" '.voters >= 3' cluster status)" = true ]; }

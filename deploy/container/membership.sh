@@ -49,7 +49,7 @@ replace() {
 have_joined() {
     local host
     for host; do is_connected 1 "$host:8481" || return 1; done
-    [[ $(ksctl_at 1 json cluster status) = *"\"voters\": $(nodes 1 | wc -l),"* ]]
+    [ "$(query 1 '.voters == (.nodes | length)' cluster status)" = true ]
 }
 
 all_vote() { local n; for n in 1 2 3; do ksctl_at $n show voting > /dev/null || return 1; done; }

@@ -21,9 +21,7 @@ EOF
 }
 
 # group_modes N: prints a line "NAME MODE" for each group.
-group_modes() {
-    ksctl_at "$1" json show groups | awk -F'"' '/^      "name"/ { name = $4 } /^        "mode"/ { print name, $4 }'
-}
+group_modes() { query "$1" '.[].group | "\(.name) \(.config.mode)"' show groups; }
 
 # check_network N NETWORK ORIGINAL: exits if NETWORK matches no group. ORIGINAL is the choice that created the cluster, if known.
 # "live" remains valid for a cluster that has completed its rollout, so that the original command can be repeated.

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # The ACL of "quorate up": checks the prefixes of --protect, turns them into entries, and reports what a cluster encrypts.
-# Source it after lib.sh and network.sh. The host may have neither Python nor jq.
+# Source it after lib.sh and network.sh. The host may have no Python.
 
 readonly DEFAULT_PREFIX=192.168.0.0/16 ACL_ENTRIES_MAX=256
 readonly CHANGE_ACL="To change the ACL, run \"ksctl policy export FILE\", edit the group's \"policy\" list, and run \"ksctl policy apply FILE\"."
@@ -80,23 +80,11 @@ with_acl() {
 
 # cluster_acls N: prints a line for each group. It has the name and, if --protect can express the group's ACL, the prefixes.
 cluster_acls() {
-    ksctl_at "$1" json show groups | awk -F'"' '
-        function finish(    i, k, pairs, line) {
-            for (i = 1; i <= count; i++) {
-                line = line " " prefixes[i]
-                for (k = 1; k <= count; k++)
-                    if ((prefixes[i] ~ /:/) == (prefixes[k] ~ /:/)) pairs += (prefixes[i], prefixes[k]) in entry ? 1 : entries + 1
-            }
-            print name (simple && pairs == entries ? line : "")
-        }
-        /^      "name"/ { name = $4; count = entries = 0; simple = 1; split("", entry); split("", known) }
-        /^        "entries"/ { in_entries = 1 }
-        /^        [^ ]/ && $2 != "entries" { in_entries = 0 }
-        /^    }/ { finish() }
-        !in_entries { next }
-        $2 == "src" && !known[src = $4]++ { prefixes[++count] = src }
-        $2 == "dst" { entry[src, $4]; entries++ }
-        ($2 == "action" && $4 != "permit") || ($2 ~ /^(protocol|src_port|dst_port)$/ && $3 ~ /[1-9]/) { simple = 0 }'
+    query "$1" '.[].group | .config.entries as $entries
+        | (reduce $entries[].src as $src ([]; . + ([$src] - .))) as $prefixes # in the order of the ACL
+        | [$prefixes[] as $src | $prefixes[] | select(contains(":") == ($src | contains(":"))) | [$src, .]] as $pairs
+        | all($entries[]; .action == "permit" and [.protocol, .src_port, .dst_port] == [0, 0, 0]) as $plain
+        | if $plain and ($entries | map([.src, .dst]) | sort) == ($pairs | sort) then [.name] + $prefixes | join(" ") else .name end' show groups
 }
 
 # print_acl N CHOSEN: CHOSEN is empty unless the operator has asked for the initial ACL.

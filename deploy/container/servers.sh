@@ -5,6 +5,18 @@ compose() { (cd "$dir" && $COMPOSE "$@"); }
 ksctl_at() { docker exec "quorate-ks$1" ksctl "${@:2}"; }
 has_volume() { docker volume inspect "quorate_ks$1" > /dev/null 2>&1; }
 
+# These use the image that "up" is about to start, and otherwise the saved one.
+image_jq() {
+    docker run --rm -i --read-only --network none --cap-drop ALL --log-driver none --no-healthcheck --entrypoint jq \
+        "${image:-$(setting QUORATE_IMAGE)}" "$@"
+}
+image_has_jq() { image_jq --version < /dev/null > /dev/null 2>&1; }
+
+# A temporary container is slower, but a server that is still to be upgraded may lack jq.
+jq_at() { # N ARGUMENT...
+    if docker exec "quorate-ks$1" jq --version > /dev/null 2>&1; then docker exec -i "quorate-ks$1" jq "${@:2}"; else image_jq "${@:2}"; fi
+}
+
 # Prefers a local server that is ready to one that is only running.
 running_server() {
     local probe n
@@ -43,7 +55,7 @@ wait_ready() {
     local end=$((SECONDS + $2)) status reason shown='' restarts now
     restarts=$(docker inspect -f '{{.RestartCount}}' "quorate-ks$1")
     until status=$(ksctl_at "$1" json show readyz 2> /dev/null); do
-        reason=$(sed -n 's/^ *"reason": "\(.*\)",\?$/\1/p' <<< "$status")
+        [ -n "$status" ] && reason=$(jq_at "$1" -r '.reason // ""' <<< "$status" 2> /dev/null) || reason=''
         if [ -n "$reason" ] && [ "$reason" != "$shown" ]; then echo "ks$1: $reason" && shown=$reason; fi
         now=$(docker inspect -f '{{.RestartCount}}' "quorate-ks$1")
         if [ $SECONDS -ge $end ] || [ "$now" -gt $((restarts + 1)) ]; then

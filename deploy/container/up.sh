@@ -48,8 +48,8 @@ original_network() { [ ! -e "$dir/ca.pem" ] || setting QUORATE_NETWORK; }
 seed_policy() { # N
     local groups prefixes mode=()
     read -ra prefixes <<< "$(setting QUORATE_PROTECT | tr , ' ')"
-    groups=$(ksctl_at "$1" json show groups) || return 1
-    if [[ $groups = *'"name"'* ]]; then
+    groups=$(query "$1" '.[].group.name' show groups) || return 1
+    if [ -n "$groups" ]; then
         [ -z "$policy" ] || echo "The cluster already has a policy. To change it, run: $0 ksctl policy apply FILE"
     elif [ -n "$policy" ]; then
         (cd "$(dirname "$policy")" && run_ksctl policy apply "./$(basename "$policy")" < /dev/null)
@@ -98,14 +98,17 @@ finish_up() { # N
 
 up() {
     local peers='' address='' network='' policy='' restore='' image wait=1800 with_package=yes branches=() protect=()
-    local chosen='' settings memlock n
+    local chosen='' settings memlock='' n
     image=$(setting QUORATE_IMAGE)
     read_up_options "$@"
-    [ ! -e "$dir/.env" ] || learn_hosts
+    if [ -e "$dir/.env" ]; then
+        # The checks of a running cluster need an image with jq. If there is one, they need not wait for the build.
+        { docker image inspect "$image" > /dev/null 2>&1 && image_has_jq; } || prepare_image
+        learn_hosts
+    fi
     settings=$(plan_settings)
     plan_policy
-    [ "$image" != $LOCAL_IMAGE ] || docker_build $LOCAL_IMAGE -f "$here/Dockerfile" --target ksd -t $LOCAL_IMAGE
-    memlock=$(memlock_limit)
+    [ -n "$memlock" ] || prepare_image
 
     mkdir -p "$dir"
     install -d -m 0755 "$dir/timers"

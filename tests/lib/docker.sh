@@ -72,7 +72,8 @@ docker_prebuilt() {
     local tree=${2:-$clone} out tools
     out=$tree/deploy/prebuilt
     mapfile -t tools < <(command -v setcap ip ping curl openssl)
-    mkdir -p "$out"/{build/bin,raft,usr/local/bin,usr/lib} # The Dockerfiles of older releases copy /raft.
+    ! grep -qw 'curl jq' "$tree/deploy/container/Dockerfile" || tools+=(/usr/bin/jq) # The jq on PATH may be a wrapper.
+    mkdir -p "$out"/{build/bin,usr/local/bin,usr/lib}
     install "$1"/{ksd,ksctl,gm-agent} "$out/build/bin" # A test may have built them with umask 077.
     cp -L "${tools[@]}" "$out/usr/local/bin"
     ldd "$out"/build/bin/* "${tools[@]}" | awk '$2 == "=>" { print $3 }' | sort -u | xargs cp -L -t "$out/usr/lib"

@@ -8,6 +8,7 @@ E2E=qpr
 . "$root/deploy/container/protect.sh"
 cd "$NETLAB_DIR" || exit 1
 ksctl_at() { netlab_ksctl "$@"; }
+jq_at() { jq "${@:2}"; }
 
 # Prints valid and damaged prefixes, each after the verdict of Python's parser.
 generated_prefixes() {
