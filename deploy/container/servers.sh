@@ -68,10 +68,33 @@ wait_ready() {
 
 sees_all() { [ "$(nodes "$1" 2> /dev/null | grep -c ' up ')" -ge 3 ]; }
 
+# needs_full_restart N: is the server an older release below cluster level 7? This release ignores such peers, and is not ready until
+# a majority has converted their data. This reads the text output, because it runs before an image with jq exists.
+needs_full_restart() {
+    [[ $(ksctl_at "$1" cluster status) =~ Level\ +:\ [1-6][[:space:]] ]] &&
+        { ksctl_at "$1" show readyz || [[ $(ksctl_at "$1" --version) = "ksctl 0."[1-6].* ]]; }
+} > /dev/null 2>&1
+
+# A stopped server is not refused, because starting it is the last step of the procedure.
+check_upgrade() {
+    is_single_host || ! needs_full_restart "$(local_servers)" ||
+        die "the cluster level is below 7, so the hosts cannot be upgraded to this release one at a time. Nothing was changed.
+Either upgrade every host to 0.7.0 first, or restart the whole cluster:
+  1. Take a backup: ksctl cluster backup before-upgrade.backup
+  2. On every host, update the clone and run: $0 down
+  3. On every host, repeat this command. The first host waits for the second.
+Until two hosts have built the image and started, no branch can register. Traffic continues until its keys expire."
+}
+
 # A running cluster is updated one server at a time, so that it keeps its quorum.
 start_servers() {
     local n stopped=() running=()
     for n in 3 2 1; do
+        if is_single_host && needs_full_restart $n; then
+            echo "The cluster level is below 7, so all three key servers restart together."
+            compose up -d
+            return
+        fi
         if is_single_host && ksctl_at $n show readyz > /dev/null 2>&1; then running+=("$n"); else stopped+=("$n"); fi
     done
     if [ ${#running[@]} -ge 2 ]; then

@@ -102,6 +102,7 @@ up() {
     image=$(setting QUORATE_IMAGE)
     read_up_options "$@"
     if [ -e "$dir/.env" ]; then
+        check_upgrade
         # The checks of a running cluster need an image with jq. If there is one, they need not wait for the build.
         { docker image inspect "$image" > /dev/null 2>&1 && image_has_jq; } || prepare_image
         learn_hosts
