@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # tests/long/helm.sh [install|upgrade] - runs the Helm chart on three real Kubernetes nodes, with the commands of docs/install/kubernetes.md.
 #   install  validation, bootstrap, two branches, drained nodes, a rekey through a Service, lost volumes and a recovery
-#   upgrade  from the chart and image of 0.4.0, with traffic
+#   upgrade  from the chart and image of the previous release, with traffic
 # Both run by default. tests/lib/kubernetes.sh describes the cluster.
 set -u
 E2E=qhm
@@ -11,7 +11,7 @@ E2E=qhm
 . "$root/tests/lib/kubernetes.sh"
 scenarios=${1:-install upgrade}
 [[ ${1:-install} =~ ^(install|upgrade)$ ]] || { echo "usage: $0 [install|upgrade]" >&2; exit 2; }
-released=99b79a41
+released=ca5a5827
 version=$(sed -n 's/^version: //p' "$root/deploy/helm/quorate/Chart.yaml")
 image=registry.example.net/quorate/ksd
 OUTAGE_S_MAX=5 # An election takes about a second, and a pod that its peers have not verified costs 15 s or more.
@@ -50,7 +50,7 @@ build_images() {
     docker_prebuilt_base 4 && build_image "$NETLAB_BIN" "$clone" "$version" || return
     if [[ $scenarios = *upgrade* ]]; then
         bin=$("$root/tests/lib/released.sh" $released) && mkdir "$dir/old" && git -C "$root" archive $released deploy | tar -x -C "$dir/old" &&
-            build_image "$bin" "$dir/old" 0.4.0 || return
+            build_image "$bin" "$dir/old" previous || return
     fi
     run_on 4 "printf 'FROM prebuilt-base\nENTRYPOINT [\"/bin/sleep\", \"infinity\"]\n' | docker build -t $K8S_PAUSE_IMAGE - &&
         docker save -o $dir/images.tar $image $K8S_PAUSE_IMAGE"
@@ -83,8 +83,8 @@ branch_enrol() { # N
     branch "$1" enrol --server 192.0.2.11 --token - --backend user
     ks 0 enrol token G1 "10.1.$((12 + $1)).2" | netlab_in "gm$1" "${agent[@]}" >> "$dir/enrol.log" 2>&1 && branch_start "$1"
 }
-set_up_group() { # [SED_SCRIPT]: edits the guide's policy.
-    sed -e '/^groups = /,/^} );/!d' -e "${1:-}" "$root/docs/install/kubernetes.md" > "$clone/groups.conf"
+set_up_group() {
+    sed '/^groups = /,/^} );/!d' "$root/docs/install/kubernetes.md" > "$clone/groups.conf"
     require "guide: apply a policy and enrol a branch" guide "Apply a policy and enrol a branch"
     check "the API answers at the load balancer's address" netlab_wait 20 api 1 /v1/cluster
     check "the first branch enrols" branch_enrol 1
@@ -226,30 +226,31 @@ scenario_install() {
     check_recovery
 }
 
-runs_version() { cluster_has 0 "[.nodes[].version] == [\"$1\", \"$1\", \"$1\"]"; }
-upgrade_to() { # VERSION
+runs_image() { kubectl get pod quorate-{0,1,2} -o json | json_test "[.items[].spec.containers[0].image] | unique == [\"$image:$1\"]"; }
+scenario_upgrade() {
+    require "the previous release installs" install_chart \
+        "$(guide_commands install/kubernetes.md Install | sed "s| deploy/helm| $dir/old/deploy/helm|; s|$image:.*|$image:previous|")"
+    require "all pods become ready" pods_ready
+    set_up_group
     observe
     start_traffic
-    sed -i "s|^image: .*|image: $image:$1|" "$clone/values.yaml"
-    require "guide: upgrade to the current chart with image $1" guide Upgrade
+    sed -i "s|^image: .*|image: $image:$version|" "$clone/values.yaml"
+    require "guide: upgrade" guide Upgrade
     check "the quorum survived" quorum_survived
     check "no packet was lost" lost_no_packet
-    check "every server runs $1" netlab_wait 20 runs_version "$1"
+    check "every server runs the new image" runs_image "$version"
     check "the cluster is healthy" netlab_wait 20 is_healthy
-}
-scenario_upgrade() {
-    require "0.4.0 installs as its guide says" install_chart "$(git -C "$root" show $released:docs/how-to/kubernetes.md > "$dir/old/kubernetes.md" &&
-        guide_commands "$(realpath --relative-to "$root/docs" "$dir/old/kubernetes.md")" Install | sed "s| deploy/helm| $dir/old/deploy/helm|")"
-    require "all pods become ready" pods_ready
-    set_up_group /lifetime_s/d
-    upgrade_to 0.4.0
-    upgrade_to "$version"
-    check "the group has kept its timers" json_test '.groups[0].config.tek | .lifetime_s == 3600 and .reserve_s == 0' < <(api 1 /v1/groups)
     check "a rekey reaches the branch" retry 5 rekey_reaches_branch 0
+
+    # The refusal depends only on the tag, so these pods need not start.
+    require "a release with the tag 0.6.0 installs" run "helm install other $dir/old/deploy/helm/quorate -f values.yaml --set image=$image:0.6.0"
+    check "its rolling update is refused" rejects "0.7.0 first" "helm upgrade other deploy/helm/quorate -f values.yaml"
+    check "the printed command lifts the refusal" run "$(grep -o "kubectl [^']*" "$dir/out.log")
+        helm upgrade other deploy/helm/quorate -f values.yaml && helm uninstall other"
 }
 
 k8s_require
-[[ $scenarios != *upgrade* ]] || git -C "$root" cat-file -e "$released^{commit}" 2> /dev/null || skip "this clone lacks the commit of 0.4.0"
+[[ $scenarios != *upgrade* ]] || git -C "$root" cat-file -e "$released^{commit}" 2> /dev/null || skip "this clone lacks the commit of the previous release"
 netlab_up 2 4
 docker_start 4
 require "the images build" build_images

@@ -1,6 +1,12 @@
 {{- if not (has (len .Values.servers) (list 3 5)) }}
 {{- fail "servers: expected 3 or 5 entries, each with the address that branches reach (advertise)" }}
 {{- end }}
+{{- /* The first updated pod would never become ready alongside servers older than 0.7.0. Only the image's tag reveals their release. */}}
+{{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) }}
+{{- if and (eq .name "ksd") (regexMatch `:v?0\.[1-6]\.0($|@)` .image) }}
+{{- fail (printf "a rolling update from %s would stall, so nothing was changed. Upgrade to the chart and image of 0.7.0 first. Alternatively, take a backup, stop all key servers with 'kubectl -n %s delete statefulset %s --cascade=foreground', which keeps their volumes, and repeat this command" .image $.Release.Namespace $.Release.Name) }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -11,7 +17,7 @@ spec:
   replicas: {{ len .Values.servers }}
   # No server becomes ready alone, so an ordered start would deadlock. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  # Lets cached DNS records of a restarted pod expire before the next pod is updated. Images without "ksctl show voting" depend on it.
+  # Lets cached DNS records of a restarted pod expire before the next pod is updated.
   minReadySeconds: 40
   selector:
     matchLabels: {{- include "quorate.labels" . | nindent 6 }}
@@ -82,9 +88,8 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           # The disruption budget counts ready pods, so a pod must not be ready before it counts towards a quorum.
-          # Status 2 means that the image is too old for the first command.
           readinessProbe:
-            exec: {command: [sh, -c, "ksctl show voting || { [ $? = 2 ] && ksctl show readyz; }"]}
+            exec: {command: [ksctl, show, voting]}
             periodSeconds: 5
             timeoutSeconds: 4
           resources: {{ toJson .Values.resources }}
