@@ -97,12 +97,11 @@ groups:
         annotations:
           summary: "The rekey engine of {{ $labels.instance }} stalled"
           description: "Run 'ksctl show readyz' and check the server's log for that time."
-      # Every server reports on all of them, so these rules merge the reports. A server of an older release has no
-      # quorate_server_problems, and its own problems are taken from quorate_health_problems.
+      # Every server reports on all of them, so these rules merge the reports.
       - alert: QuorateFailure
         expr: >-
           max by (job, server, cause, state) (quorate_server_problems{state="failed"}) > 0
-          or (quorate_health_problems{scope=~"server|group", state="failed"} > 0 unless on (job, instance, cause) quorate_server_problems)
+          or quorate_health_problems{scope="group", state="failed"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -111,9 +110,8 @@ groups:
       - alert: QuorateProblem
         expr: >-
           max by (job, server, cause, state) (quorate_server_problems{state!="failed"}) > 0
-          or max by (job, cause, state, group) (quorate_health_problems
-          unless quorate_health_problems{scope=~"server|group", state="failed"}
-          unless on (job, instance, cause) quorate_server_problems) > 0
+          or max by (job, cause, state, group) (quorate_health_problems{scope!="server"}
+          unless quorate_health_problems{scope="group", state="failed"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -112,7 +112,7 @@ tests:
       - {series: 'quorate_server_problems{job="quorate",instance="a",server="ks3",cause="not-ready",state="failed"}', values: '1x20'}
       - {series: 'quorate_server_problems{job="quorate",instance="b",server="ks3",cause="not-ready",state="failed"}', values: '1x20'}
       - {series: 'quorate_health_problems{job="quorate",instance="a",cause="not-ready",scope="server",state="failed"}', values: '1x20'}
-      - {series: 'quorate_health_problems{job="quorate",instance="old",cause="diverged",scope="server",state="failed"}', values: '1x20'}
+      - {series: 'quorate_health_problems{job="quorate",instance="a",cause="no-key",scope="group",state="failed",group="G1"}', values: '1x20'}
       - {series: 'quorate_server_problems{job="quorate",instance="a",server="ks2",cause="disk-space",state="degraded"}', values: '1x20'}
       - {series: 'quorate_health_problems{job="quorate",instance="a",cause="disk-space",scope="server",state="degraded"}', values: '1x20'}
       - {series: 'quorate_health_problems{job="quorate",instance="a",cause="silent",scope="member",state="failed",group="G1"}', values: '7x20'}
@@ -124,9 +124,9 @@ tests:
             exp_annotations:
               summary: "Key server ks3 reports a failure: not-ready "
               description: "Run 'ksctl status' for the reason and the remedy."
-          - exp_labels: {severity: critical, job: quorate, instance: old, cause: diverged, scope: server, state: failed}
+          - exp_labels: {severity: critical, job: quorate, instance: a, cause: no-key, scope: group, state: failed, group: G1}
             exp_annotations:
-              summary: "Key server old reports a failure: diverged "
+              summary: "Key server a reports a failure: no-key G1"
               description: "Run 'ksctl status' for the reason and the remedy."
       - eval_time: 10m
         alertname: QuorateProblem
