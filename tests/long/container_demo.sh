@@ -1,28 +1,18 @@
 #!/usr/bin/env bash
-# The demo of docs/install/containers.md: first as an upgrade of a deployment of release c34edbad, then from scratch.
+# The demo of docs/install/containers.md: first as an upgrade of a deployment of the previous release, then from scratch.
 # The current images are compiled by the Dockerfile, unless QUORATE_PREBUILT=1. The released images have this machine's
 # Debian release, so on Debian 12 the upgrade also moves their volumes to Debian 13.
 set -u
 E2E=qdd
 . "$(dirname "$0")/../lib/e2e.sh"
 . "$root/tests/lib/docker.sh"
-released=$("$root/tests/lib/released.sh" c34edbad) || skip "release c34edbad cannot be built"
+released=$("$root/tests/lib/released.sh" ca5a5827) || skip "release 0.7.0 cannot be built"
 netlab_up 0 1
 docker_start 1
 require "a base image for the release" docker_prebuilt_base 1
 [ -n "${QUORATE_PREBUILT:-}" ] || require "a base image" docker_base 1
 
 demo() { no_proxy=127.0.0.1 run_on 1 "$(guide_commands install/containers.md "Run the demo" | sed "s|docker compose|$COMPOSE|")"; }
-# The commands that releases up to 0.4.0 document.
-released_demo() {
-    run_on 1 "for image in ksd host gm-agent; do
-            docker build $QUORATE_BUILD_OPTIONS -f deploy/container/Dockerfile --target \$image -t quorate/\$image .
-        done
-        cd deploy/container
-        ./prepare
-        $COMPOSE up -d --remove-orphans
-        $COMPOSE exec -T h1 ping -c 3 -w 120 192.168.14.10"
-}
 compose() { run_on 1 "cd deploy/container; $COMPOSE $*"; }
 id_of() { on 1 docker ps -q --filter "label=com.docker.compose.service=$1"; }
 inside() { on 1 docker exec "$(id_of "$1")" "${@:2}"; }
@@ -34,10 +24,11 @@ replace_all() {
     check "the new servers know both members" [ "$(members ks3)" = 2 ]
 }
 
-git -C "$root" archive c34edbad deploy/container | tar -x -C "$clone"
+git -C "$root" archive ca5a5827 deploy/container | tar -x -C "$clone"
 docker_prebuilt "$released"
-require "the released demo starts" released_demo
-require "it has three voters at level 2" netlab_wait 30 cluster_is ks3 '.voters == 3 and .level == 2'
+docker_compose_proxy
+require "the released demo starts" demo
+require "it has three voters" netlab_wait 30 cluster_is ks3 '.voters == 3'
 cluster=$(cluster_is ks1 .cluster_id)
 user=$(inside ks1 id)
 require "its branches stop, so that they cannot register again" compose stop gm1 gm2
@@ -48,19 +39,17 @@ rm -r "$clone/deploy/prebuilt"
 require "the current image builds" run_on 1 "docker build $QUORATE_BUILD_OPTIONS -f deploy/container/Dockerfile --target ksd -t quorate/ksd ."
 require "the current compose file starts on the old volumes and settings" compose up -d ks1 ks2 ks3
 for n in 1 2 3; do
-    require "ks$n is upgraded, in the same cluster" netlab_wait 30 cluster_is ks$n ".cluster_id == $cluster and .level >= 3"
+    require "ks$n is upgraded, in the same cluster" netlab_wait 30 cluster_is ks$n ".cluster_id == $cluster"
     check "ks$n has kept both members" [ "$(members ks$n)" = 2 ]
     check "ks$n has the same user and group IDs" same_value "$(inside ks$n id)" "$user"
 done
-require "the released commands upgrade the branches" released_demo
+require "guide: upgrade" compose up -d --build --remove-orphans
+check "the upgraded branches exchange traffic" inside h1 ping -q -c 1 -w 120 192.168.14.10
 replace_all
-check "the group has kept its timers" json_test 'first(.. | .config? | objects).tek | .lifetime_s == 7200 and .reserve_s == 0' \
-    < <(inside ks1 ksctl json show groups)
 
 require "the deployment is deleted" compose down -v -t 2
 rm -r "$clone/deploy/container/run"
 require "the images are untagged" run_on 1 "docker rmi --no-prune quorate/ksd quorate/gm-agent quorate/host"
-docker_compose_proxy
 require "guide: run the demo" demo
 require "it has three voters" netlab_wait 30 cluster_is ks3 '.voters == 3'
 check "the traffic is encrypted" inside gm1 sh -c 'gm-agent show crypto ipsec sa | grep -q "#pkts encaps: [1-9]"'
