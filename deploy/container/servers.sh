@@ -77,13 +77,16 @@ needs_full_restart() {
 
 # A stopped server is not refused, because starting it is the last step of the procedure.
 check_upgrade() {
-    is_single_host || ! needs_full_restart "$(local_servers)" ||
-        die "the cluster level is below 7, so the hosts cannot be upgraded to this release one at a time. Nothing was changed.
+    ! is_single_host && needs_full_restart "$(local_servers)" || return 0
+    # Without a tag, this only fills the cache, so that the cluster need not be stopped for a build that is slow or fails.
+    [ "$image" != "$LOCAL_IMAGE" ] || docker_build "the new image" -f "$here/Dockerfile" --target ksd
+    die "the cluster level is below 7, so the hosts cannot be upgraded to this release one at a time. Nothing was changed.
 Either upgrade every host to 0.7.0 first, or restart the whole cluster:
   1. Take a backup: ksctl cluster backup before-upgrade.backup
-  2. On every host, update the clone and run: $0 down
-  3. On every host, repeat this command. The first host waits for the second.
-Until two hosts have built the image and started, no branch can register. Traffic continues until its keys expire."
+  2. On every other host, update the clone and run this command, which prepares the image.
+  3. On every host, run: $0 down
+  4. On every host, repeat this command. The first host waits for the second.
+Until two hosts have started, no branch can register. Traffic continues until its keys expire."
 }
 
 # A running cluster is updated one server at a time, so that it keeps its quorum.

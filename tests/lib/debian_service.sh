@@ -106,6 +106,13 @@ service_checks() {
     mkdir -p "$tree/next" && repack "$tree/next"
     check "apt installs a package that was built again" quiet booted sh -c 'apt-get install -y /next/quorate-server-next.deb'
     check "and the service runs on" is_ready
+    pose_as quorate-server 0.6.0+debian12
+    check "a running server of 0.6.0 is not upgraded" eval '! quiet booted dpkg -i /next/quorate-server-next.deb'
+    check "and the package gives the procedure" grep -q "no rolling upgrade from 0.6.0.*systemctl stop ksd" "$dir/steps.log"
+    check "that server is stopped" service stop
+    check "and then upgraded" quiet booted dpkg -i /next/quorate-server-next.deb
+    check "it starts" service start
+    check "and serves" is_ready
     timer_upgrade_checks
     rm -r "$tree/next"
     quiet booted systemctl disable --now ksd

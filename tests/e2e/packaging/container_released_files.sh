@@ -60,6 +60,7 @@ require "at level 6" has_level 1 6
 sed -i 's/^COMPOSE_PROFILES=.*/COMPOSE_PROFILES=ks1/' "$etc/.env"
 before=$(deployment)
 check "a host with one server is refused, with the procedure" rejects 1 "On every host.* down" up
+check "and so is the replacement of a server" rejects 1 "level is below 7; first run" replace 1
 check "before anything changes" same_value "$(deployment)" "$before"
 sed -i 's/^COMPOSE_PROFILES=.*/COMPOSE_PROFILES=ks1,ks2,ks3/' "$etc/.env"
 # The recording of ks3 is an outdated copy, so this does not wait for that server.

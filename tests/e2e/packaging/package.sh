@@ -116,6 +116,7 @@ repack() {
         dpkg-deb --root-owner-group -b "$dir/next" "$1/$name-next.deb" > /dev/null || return 1
     done
 }
+pose_as() { sed -i "/^Package: $1\$/,/^Version:/ s/^Version: .*/Version: $2/" "$tree/var/lib/dpkg/status"; } # PACKAGE VERSION
 service_checks
 
 # Configured from the examples as the README says.
@@ -135,6 +136,13 @@ mkdir -p "$tree/var/lib/quorate" && echo state > "$tree/var/lib/quorate/mark"
 echo '# mine' >> "$tree/etc/default/ksd"
 
 upgrade() { repack "$tree/deb" && quiet inside sh -c 'dpkg -i --force-confdef --force-confold /deb/*-next.deb'; }
+upgrade_agent() { quiet inside sh -c 'dpkg -i /deb/quorate-gm-agent_*.deb'; }
+installed=$(inside dpkg-query -W -f '${Version}' quorate-gm-agent)
+pose_as quorate-gm-agent 0.4.0+debian12
+check "an agent of 0.4.0 is not upgraded" eval '! upgrade_agent'
+check "and the package says what to do" grep -q 'cannot upgrade from 0.4.0.*Install 0.7.0 first' "$dir/steps.log"
+pose_as quorate-gm-agent 0.5.0~portable
+check "an agent of 0.5.0 is upgraded" eval "upgrade_agent && inside dpkg-query -W quorate-gm-agent | grep -qF $installed"
 users=$(grep ^quorate "$tree/etc/passwd")
 check "an upgrade" upgrade
 check "keeps the user and group IDs" same_value "$(grep ^quorate "$tree/etc/passwd")" "$users"
