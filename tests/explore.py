@@ -30,7 +30,7 @@ TURNS_MIN = 4  # Each share is divided into turns, so that an overrun does not s
 TURN_S_MAX = 60
 
 PRODUCT_MODES = ('', ' --edits', ' --wan', ' --gikev2', ' --revocation', ' --operator', ' --power-cuts', ' --power-cuts --gikev2', ' --one-cluster',
-                 ' --outage', ' --paths')
+                 ' --outage', ' --paths', ' --conversion')
 # Each simulator, and the command that runs one seed.
 SIMULATORS = {
     **{f'sim_fast{mode}': '{program} --seed {seed}' for mode in PRODUCT_MODES},

@@ -138,7 +138,7 @@ sim_scenarios(one-cluster 7 drill)
 # The promise "The network outlives its key servers". A seed with the shipped timers takes twenty times as long as another.
 sim_test(sim_product_outage sim_fast --outage --seeds 4..17)
 sim_test(sim_product_outage_shortened sim_fast --outage --settings shortened --seeds 1..16)
-sim_test(sim_product_outage_varied sim_fast --outage --settings varied --seeds 1..16)
+sim_test(sim_product_outage_varied sim_fast --outage --settings varied --seeds 31..46)
 sim_test(sim_product_outage_hub sim_fast --outage --settings shortened --only renewal,path,late --seeds 1..8)
 sim_test(sim_product_outage_setback sim_fast --outage --settings shortened --only wrong_clock,path,late --seeds 1..8)
 sim_scenarios(outage 1 renewal,servers,restarts,late,drift reboot,kek_renewal,path,late pause,idle,servers,late wrong_clock,idle,servers,late)

@@ -115,14 +115,14 @@ static void world_open(const struct scenario *s, enum plant plant)
     struct command command = {.type = CMD_MEMBER_ADMITTED, .time_ms = rig_wall(rig)};
     for (unsigned i = 0; i < s->members; i++) {
         struct endpoint at = endpoint_of(i);
-        command.u.member_admitted = (struct cmd_member_admitted){
-            .registered = {.group_id = group->record.id,
-                           .identity = identity_from_addr(&at.addr),
-                           .endpoint = at,
-                           .offered_generation = group->record.generation},
-            .proof = PROOF_PSK,
-            .proof_tag = ks_claim_tag(&rig->state, PROOF_PSK, &at.addr),
-            .peer_level = i % 100 < s->mute_percent ? PEER_FOREIGN : PEER_LEVEL};
+        command.u.member_admitted =
+            (struct cmd_member_admitted){.registered = {.group_id = group->record.id,
+                                                        .identity = identity_from_addr(&at.addr),
+                                                        .endpoint = at,
+                                                        .offered_generation = group->record.generation},
+                                         .proof = PROOF_PSK,
+                                         .proof_tag = ks_claim_tag(&rig->state, PROOF_PSK, &at.addr),
+                                         .peer_level = i % 100 < s->mute_percent ? PEER_FOREIGN : PEER_LEVEL};
         rig_apply(rig, &command, NULL, NULL);
     }
     assert_int_equal(group->members.count, s->members);

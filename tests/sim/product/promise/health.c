@@ -362,7 +362,11 @@ static enum fault_truth branch_truth(const struct sim_server *server, const stru
                  r->host->config.group_name);
         if (strcmp(subject, problem->subject) != 0)
             continue;
-        if (watches[i].faulty_ms != 0 && watches[i].faulty_ms <= problem->at_ms && !has_double(&l, i))
+        /* Between two looks, a router can fetch the keys of the reset and then fail in another way. */
+        const bool has_ended =
+            strcmp(problem->cause, "missed-reset") == 0 && r->host->new_key_ms > problem->at_ms;
+        if (watches[i].faulty_ms != 0 && watches[i].faulty_ms <= problem->at_ms && !has_double(&l, i) &&
+            !has_ended)
             return FAULT_PERSISTS;
         truth = is_site_quiet(&l, r->site) ? FAULT_ABSENT : truth;
     }
