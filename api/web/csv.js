@@ -11,13 +11,14 @@ const NOT_TEXT = {
 };
 
 /**
- * Decodes UTF-8 or UTF-16, with or without a byte-order mark. Invalid bytes become U+FFFD.
+ * Decodes UTF-8, or UTF-16 with a byte-order mark. Invalid bytes become U+FFFD.
  * @param {Uint8Array} bytes
  */
 export function decodeText(bytes) {
     const head = String.fromCharCode(...bytes.subarray(0, 16)), kind = Object.entries(NOT_TEXT).find(([magic]) => head.startsWith(magic));
     if (kind) throw new CsvError(`the file is ${kind[1]}; save it as "CSV UTF-8"`);
-    const encoding = /^(\xff\xfe|([^\0]\0){2})/.test(head) ? 'utf-16le' : /^(\xfe\xff|(\0[^\0]){2})/.test(head) ? 'utf-16be' : 'utf-8';
+    if (/^(([^\0]\0){2}|(\0[^\0]){2})/.test(head)) throw new CsvError('the file is UTF-16 text without a byte-order mark; save it as "CSV UTF-8"');
+    const encoding = head.startsWith('\xff\xfe') ? 'utf-16le' : head.startsWith('\xfe\xff') ? 'utf-16be' : 'utf-8';
     return new TextDecoder(encoding).decode(bytes).replace(/\x1a$/, ''); // DOS programs end a file with Ctrl-Z.
 }
 

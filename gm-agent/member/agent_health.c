@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/text_append.h"
 #include "gm-agent/member/agent.h"
 
 enum {
@@ -20,11 +21,10 @@ bool agent_has_access(const struct agent *agent, uint64_t now_ms)
 const char *agent_servers_text(const struct agent *agent, char out[AGENT_SERVERS_TEXT_MAX])
 {
     char text[ADDR_TEXT_MAX];
-    size_t len = 0;
     out[0] = '\0';
-    for (size_t i = 0; i < agent->addresses.server_count && len < AGENT_SERVERS_TEXT_MAX; i++)
-        len += (size_t)snprintf(out + len, AGENT_SERVERS_TEXT_MAX - len, "%s%s", i > 0 ? ", " : "",
-                                gm_server_format(&agent->addresses.servers[i], text));
+    for (size_t i = 0; i < agent->addresses.server_count; i++)
+        text_append(out, AGENT_SERVERS_TEXT_MAX, "%s%s", i > 0 ? ", " : "",
+                    gm_server_format(&agent->addresses.servers[i], text));
     return out;
 }
 

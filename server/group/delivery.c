@@ -9,10 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "cluster/keys/timing.h"
 #include "proto/group/rekey_bundle.h"
 
-enum { TARGETS_FIRST = 16, IDS_FIRST = 256 };
+enum { TARGETS_FIRST = 16 };
 enum { REPAIRS_MAX = 24, IDLE_REPAIRS_MAX = 2, REPAIR_SLACK_MS = 100 };
 enum { PROMPT_BATCH = 32, PROMPT_GAP_MS = 10, PROMPTS_PER_PERIOD = 4 };
 
@@ -75,16 +76,8 @@ static err_t targets_reserve(struct delivery *run, size_t count)
 
 static err_t ids_add(struct delivery *run, const struct identity *identity, uint32_t *at)
 {
-    if (run->ids_len + identity->len > run->ids_cap) {
-        size_t cap = run->ids_cap == 0 ? IDS_FIRST : 2 * run->ids_cap;
-        while (cap < run->ids_len + identity->len)
-            cap *= 2;
-        uint8_t *ids = realloc(run->ids, cap);
-        if (ids == NULL)
-            return E_NO_MEMORY;
-        run->ids = ids;
-        run->ids_cap = cap;
-    }
+    if (ARRAY_RESERVE(&run->ids, &run->ids_cap, run->ids_len + identity->len) != E_OK)
+        return E_NO_MEMORY;
     memcpy(run->ids + run->ids_len, identity->data, identity->len);
     *at = (uint32_t)run->ids_len;
     run->ids_len += identity->len;
