@@ -35,7 +35,7 @@ OWNERS = {
     "peer": "peer_list peers_file",
     "peer.connected connected_ms closed_ms stopped answered_ms last_byte_ms": "connections",
     "peer.applied_index commit_index healthy_ms intact rolled_back version sync_ms mark": "heartbeat",
-    "peer.snapshot_received snapshot_total unreachable_ms unreachable_logged": "heartbeat",
+    "peer.snapshot_received snapshot_total unreachable_ms unreachable_logged too_old": "heartbeat",
     "peer.wall": "clock_check",
     "peer.mismatch_index": "state_check",
     "confirmation": "heartbeat",

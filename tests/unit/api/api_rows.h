@@ -206,7 +206,6 @@ static inline struct member_record fixture_member(uint32_t group_id, const char 
                               .rekeys_sent = 9,
                               .acks = 8,
                               .missed = 1,
-                              .retries = 2,
                               .retries = 5,
                               .sent_seq = {11, 10, 9, 8},
                               .acked_seq = {11, 10, 9, 7}};

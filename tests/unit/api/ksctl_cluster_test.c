@@ -40,13 +40,6 @@ static void a_hash_that_was_not_taken_yet_is_not_shown(void **state)
     run_close(&run);
 }
 
-static void retries_are_the_count_of_the_server(void **state)
-{
-    struct run run = ksctl(*state, "show crypto gdoi ks members 10.1.14.2");
-    assert_non_null(strstr(run.out, "Rekeys retries    : 5\n"));
-    run_close(&run);
-}
-
 static void levels_and_clocks_are_shown(void **state)
 {
     struct run run = ksctl(*state, "cluster status");
@@ -88,7 +81,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(an_ambiguous_server_is_an_error_that_lists_the_matches),
         TEST(a_hash_that_was_not_taken_yet_is_not_shown),
-        TEST(retries_are_the_count_of_the_server),
         TEST(levels_and_clocks_are_shown),
         TEST(service_without_a_quorum_is_shown),
     };

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "api/http/http_server.h"
+#include "base/ignore.h"
 #include "base/text/hex.h"
 #include "cluster/access/bars.h"
 #include "cluster/join/fence.h"

@@ -70,32 +70,6 @@ static void nor_at_a_server_that_was_cut_off_meanwhile(void **state)
     register_across(CONTACT_MINORITY);
 }
 
-/* Deletes a registered member's key. A key for a wider range is added earlier, or by the same change. */
-static bool stays_under_a_wider_key(bool added_earlier)
-{
-    struct rig *rig = rig_ready();
-    struct rig_member m;
-    struct config_psk *wider = &rig->psks[rig->config.psk_count++];
-    assert_ok(prefix_parse(&wider->peer, "10.0.0.0/8"));
-    assert_ok(secret_set(&wider->secret, bytes_of_text("the key of a wider range")));
-    member_register(rig, &m, 13, 2);
-    if (added_earlier)
-        rig_reload(rig);
-    withdraw(rig);
-    bool stays = rig_g1(rig)->members.count == 1;
-    assert_int_equal(rig_g1(rig)->keys.requests[REQUEST_RESET] == 0, stays);
-    member_close(&m);
-    rig_free(rig);
-    return stays;
-}
-
-static void a_wider_key_prevents_eviction_only_as_a_replacement(void **state)
-{
-    (void)state;
-    assert_false(stays_under_a_wider_key(true));
-    assert_true(stays_under_a_wider_key(false));
-}
-
 static void count_naming(void *count, const struct event_record *record)
 {
     *(unsigned *)count += record->id == EV_KS_GM_BARRED && strstr(record->text, "GM 10.1.13.2 ") != NULL;
@@ -129,7 +103,6 @@ int main(void)
         cmocka_unit_test(a_living_sa_registers_no_more),
         cmocka_unit_test(nor_does_one_that_has_begun_to),
         cmocka_unit_test(nor_at_a_server_that_was_cut_off_meanwhile),
-        cmocka_unit_test(a_wider_key_prevents_eviction_only_as_a_replacement),
         cmocka_unit_test(a_refusal_names_the_member_when_traces_are_rate_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

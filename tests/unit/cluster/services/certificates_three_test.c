@@ -10,6 +10,7 @@
  * table. level_own describes this build, which a server runs if its build field is NULL. */
 #include "cluster/certs/node_key.h"
 #include "cluster/raft/first_word.h"
+#include "cluster/services/own_cert.h"
 #include "cluster/state/ks_ca.h"
 #include "tests/unit/cluster/certs/plain_key.h"
 #include "tests/unit/cluster/node/three_fixture.h"
@@ -258,6 +259,17 @@ static void a_copied_data_directory_without_its_node_key_gets_no_data_key(void *
     wait_until(lab, lab->ks[1].ready && states_agree(lab));
 }
 
+static bool all_renewals_complete(struct lab *lab)
+{
+    static const uint8_t none[NODE_FINGERPRINT_LEN];
+    for (size_t i = 0; i < SERVERS; i++) {
+        const struct node_record *row = row_of(&lab->ks[0], &lab->ks[i]);
+        if (row->cert.not_after_s == 0 || memcmp(row->next_cert, none, sizeof(none)) != 0)
+            return false;
+    }
+    return true;
+}
+
 /* The first release stored the key unencrypted. Replacing it makes old copies useless. */
 static void an_unencrypted_key_is_replaced(void **state)
 {
@@ -284,17 +296,6 @@ static void an_unencrypted_key_is_replaced(void **state)
     switch_to_original(&lab->ks[1], original);
     ks_start(&lab->ks[1]);
     wait_until(lab, lab->ks[1].ready && states_agree(lab));
-}
-
-static bool all_renewals_complete(struct lab *lab)
-{
-    static const uint8_t none[NODE_FINGERPRINT_LEN];
-    for (size_t i = 0; i < SERVERS; i++) {
-        const struct node_record *row = row_of(&lab->ks[0], &lab->ks[i]);
-        if (row->cert.not_after_s == 0 || memcmp(row->next_cert, none, sizeof(none)) != 0)
-            return false;
-    }
-    return true;
 }
 
 /* Every server has the CA's key, and can sign a certificate for another server's name and a new key. */
