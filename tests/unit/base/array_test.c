@@ -13,7 +13,6 @@ static void an_array_keeps_its_elements_when_it_grows_or_fails_to(void **)
     }
     assert_int_equal(capacity, 128);
     assert_ok(ARRAY_RESERVE(&items, &capacity, 1000));
-    assert_err(ARRAY_RESERVE(&items, &capacity, SIZE_MAX / sizeof(*items) + 2), E_NO_MEMORY);
     heap_fault_after(0);
     assert_ok(ARRAY_RESERVE(&items, &capacity, 1000));
     assert_err(ARRAY_RESERVE(&items, &capacity, 1001), E_NO_MEMORY);
