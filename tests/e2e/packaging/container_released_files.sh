@@ -53,15 +53,16 @@ for n in 1 2 3; do
         KSD_CLUSTER_LISTEN: $address, KSD_CLUSTER_ADVERTISE: ks$n.test, KSD_CLUSTER_PORT: 8481,
         KSD_CLUSTER_PEERS: 'ks1.test,ks2.test,ks3.test'}}" >> "$etc/compose.override.yaml"
 done
-require "two servers of 0.7.0 start on the recorded files" run_on 1 "docker tag old quorate/ksd && deploy/container/quorate compose up -d ks1 ks2"
+require "two servers of 0.7.0 start on the recorded files" run_on 1 "docker tag quorate/ksd new && docker tag old quorate/ksd && deploy/container/quorate compose up -d ks1 ks2"
 for n in 1 2; do require "ks$n is ready" netlab_wait 60 ks 1 $n show readyz; done
 require "at level 6" has_level 1 6
 
 sed -i 's/^COMPOSE_PROFILES=.*/COMPOSE_PROFILES=ks1/' "$etc/.env"
 before=$(deployment)
 check "a host with one server is refused, with the procedure" rejects 1 "On every host.* down" up
-check "and so is the replacement of a server" rejects 1 "level is below 7; first run" replace 1
 check "before anything changes" same_value "$(deployment)" "$before"
+on 1 docker tag new quorate/ksd # as after an "up" that has built the image and then rejected an option
+check "no server is replaced with the new image" rejects 1 "level is below 7; first run" "replace 1"
 sed -i 's/^COMPOSE_PROFILES=.*/COMPOSE_PROFILES=ks1,ks2,ks3/' "$etc/.env"
 # The recording of ks3 is an outdated copy, so this does not wait for that server.
 require "a single host is upgraded" quorate up --no-package --wait 0
