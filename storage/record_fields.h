@@ -9,6 +9,7 @@
 #include "storage/record_departure.h"
 #include "storage/record_holder.h"
 #include "storage/record_join.h"
+#include "storage/record_ledger.h"
 #include "storage/record_operation.h"
 #include "storage/record_part.h"
 #include "storage/record_path_check.h"

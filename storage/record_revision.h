@@ -26,6 +26,7 @@ enum revision_origin {
     POLICY_BY_REST = 4,
     POLICY_BY_ROLLBACK = 5,
     POLICY_BY_UPSTREAM = 6, /* the ACL that a group adopts from external key servers */
+    POLICY_BY_RESTORE = 7,  /* what a restored cluster learns from a receipt */
 };
 const char *revision_origin_name(enum revision_origin origin); /* "reload" */
 bool revision_origin_is_api(enum revision_origin origin);

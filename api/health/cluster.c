@@ -105,6 +105,7 @@ void health_add_group(struct health *health, const struct group_record *record,
                     end_ms != 0 ? "the last key has expired" : "no key has been generated");
         health_tally(health, group, &(struct health_subject){0}, &verdict);
     }
+    weakened_add_problems(health, group);
     judge_key_sharing(health, group);
     paths_add_problems(health, group);
     const bool serves_routers =

@@ -217,4 +217,7 @@ static inline uint64_t seconds_between(uint64_t from_ms, uint64_t to_ms)
     return to_ms > from_ms ? (to_ms - from_ms) / 1000 : 0;
 }
 
+/* weakened.c */
+void weakened_add_problems(struct health *health, struct health_group *group);
+
 #endif

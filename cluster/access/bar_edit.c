@@ -9,6 +9,7 @@
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_ledger.h"
 #include "cluster/state/ks_psk.h"
 
 void bar_edit_add_credentials(struct barred_record *bar, const struct addr *addr, uint64_t proof_mark)
@@ -166,6 +167,8 @@ err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred 
     if (err != E_OK || !bar_table_get(a->state, c->group_id, &c->identity, &bar))
         return err;
     a->result->changed |= is_new;
+    if (is_new && !bars_is_mirrored(&bar))
+        ks_ledger_note_bar(a, &bar);
     if (a->state->level >= REMOVALS_LEVEL) {
         bar_edit_report(a, group, &bar, is_new);
         return E_OK;

@@ -19,8 +19,9 @@ bool removals_find_or_init(const struct ks_state *state, const struct identity *
 /* Whether a removal keeps a branch with this identity out, so that adding it needs branch_edit.readmit. An
  * address is also kept out if a removed branch was registered from it. Always false below REMOVALS_LEVEL. */
 bool removals_cover(const struct ks_state *state, const struct identity *identity);
-/* Records the removal of a branch. Must follow the deletion of the branch's row and pre-shared key. */
-err_t removals_add(struct ks_apply *a, const struct identity *identity);
+/* Records the removal of a branch. Must follow the deletion of the branch's row and pre-shared key.
+ * earlier is NULL, unless a receipt repeats a removal, whose credentials the backup may not know. */
+err_t removals_add(struct ks_apply *a, const struct identity *identity, const struct withdrawal *earlier);
 /* Ends the removal of a branch, if there is one. E_NO_MEMORY. */
 err_t removals_end(struct ks_apply *a, const struct identity *identity);
 /* Adds or deletes the exemption of an existing group in *removal, which the caller must then store. */

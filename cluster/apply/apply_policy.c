@@ -275,8 +275,10 @@ static err_t create_revision(struct ks_apply *a, const struct cmd_policy_commit 
     err_t err = revision_plan_check(a->state, c, &change->plan);
     if (err == E_OK)
         err = store_initial_revision(a, c);
+    a->state->is_merging_receipt = c->origin == POLICY_BY_RESTORE;
     if (err == E_OK)
         err = apply_plan(change);
+    a->state->is_merging_receipt = false;
     if (err == E_OK)
         err = store_revision(a, c, change);
     free(change->plan.joined);

@@ -85,6 +85,7 @@ err_t ks_apply_command(struct ks_state *state, const struct command *command, st
         result->err = E_STATE;
         return E_OK;
     }
+    const uint64_t ledger_version = state->ledger.version;
     removed_groups_expire(&a);
     err_t err = needs_revision(state, command) ? E_STATE : call_handler(&a, command);
     if (err == E_NO_MEMORY || err == E_CORRUPT || err == E_OLD_BUILD)
@@ -93,6 +94,8 @@ err_t ks_apply_command(struct ks_state *state, const struct command *command, st
         result->err = err;
     revoke_enforce(&a); /* evicts the holders that have lost access through this command */
     advance_revision_number(&a, command);
+    if (state->ledger.version != ledger_version)
+        ks_write_ledger(&a, &state->ledger);
     ks_write_cluster(&a, &state->cluster);
     return a.fatal;
 }

@@ -11,6 +11,7 @@
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_ledger.h"
 #include "cluster/state/ks_operation.h"
 
 /* True if no message carries the new KEK, so members must register for it. */
@@ -203,6 +204,7 @@ static void start_reset(struct ks_apply *a, struct ks_group *group, const struct
         add_notice(group, c, a->now_ms);
     holders_clear(a, group);
     a->result->reset_causes = group->record.has_kek ? causes_of(a, group, c) : 0;
+    ks_ledger_note_reset(a, group->record.id, a->result->reset_causes);
     /* A request that stays open keeps its cause. */
     uint32_t newest = MAX(keys->requests[REQUEST_RESET], keys->requests[REQUEST_RESET_NOW]);
     keys->reset_causes &= newest > last_served(a, keys, c) ? ~(uint32_t)RESET_PRECAUTIONS : 0;

@@ -209,10 +209,6 @@ static void report_contents(const struct ks_state *state, struct restore_report 
     out->has_anchors = state->anchor_count > 0;
     for (size_t i = 0; i < state->anchor_count; i++)
         out->has_crls = out->has_crls || state->anchors[i]->record.crl.len > 0;
-    for (size_t i = 0; i < state->group_count; i++) {
-        out->sends_cleartext |= state->groups[i]->record.config.mode == GROUP_MODE_RECEIVE_ONLY;
-        out->accepts_cleartext |= state->groups[i]->record.config.mode != GROUP_MODE_ENCRYPT;
-    }
 }
 
 /* The meta file is written last. ksd rejects a log without it, so an interrupted restore never starts. */

@@ -35,8 +35,7 @@ struct restore_report {
     struct endpoint running;            /* the old server that caused E_STATE */
     bool can_fence;                     /* The backup has a permit. */
     bool has_anchors, has_crls;
-    bool sends_cleartext, accepts_cleartext; /* because of the mode of some group */
-    size_t api_tokens;                       /* the number that were discarded */
+    size_t api_tokens; /* the number that were discarded */
 };
 
 /* Creates a data directory if necessary. E_EXISTS if it is not empty. */

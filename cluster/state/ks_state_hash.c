@@ -123,6 +123,8 @@ static void add_meta(struct chain *chain, const struct ks_state *state)
         return;
     level_record_encode(&chain->item, state->level);
     add_item(chain);
+    if (state->level >= RECEIPTS_LEVEL)
+        add_ledger(chain, &state->ledger);
 }
 
 static void add_signing(struct chain *chain, const struct ks_state *state)

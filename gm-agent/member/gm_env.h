@@ -64,7 +64,7 @@ struct agent_event {
 struct agent_send {
     struct endpoint to;
     size_t len;
-    uint8_t data[ISAKMP_MESSAGE_FIRST];
+    uint8_t data[ISAKMP_MEMBER_MESSAGE_MAX];
 };
 
 struct agent_effects {

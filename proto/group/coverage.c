@@ -2,6 +2,8 @@
  * the intersections of a permit in one ACL with a deny in the other, unless earlier entries hide the intersection. */
 #include "proto/group/coverage.h"
 
+#include <string.h>
+
 enum {
     MULTICAST_ENTRIES = 4,
     EARLIER_MAX = 2 * POLICY_SELECTOR_MAX + MULTICAST_ENTRIES,
@@ -249,4 +251,56 @@ bool coverage_one_way(struct coverage_acl after, struct coverage_acl before, str
     struct subtraction s = {.walk = walk, .includes_replies = true};
     find_changed(&s, before, after);
     return subtract(&s, after, (struct coverage_acl){answered, MULTICAST_ENTRIES + after.count});
+}
+
+/* ---- combining two ACLs ---- */
+
+static bool stop_walk(void *context, const struct coverage_region *)
+{
+    *(bool *)context = true;
+    return false;
+}
+
+bool coverage_includes(struct coverage_acl wide, struct coverage_acl narrow)
+{
+    enum { COMPARISON_MAX = 400000 };
+    bool has_more = false;
+    struct coverage_walk walk = {stop_walk, &has_more, COMPARISON_MAX};
+    return coverage_subtract(narrow, wide, &walk) && !has_more;
+}
+
+/* Omits an entry that no packet can reach. Returns false if the list is full. */
+static bool append(struct selector *list, size_t *count, struct selector entry)
+{
+    for (size_t i = 0; i < *count; i++)
+        if (selector_covers(&list[i], &entry))
+            return true;
+    if (*count == POLICY_SELECTOR_MAX)
+        return false;
+    list[(*count)++] = entry;
+    return true;
+}
+
+size_t coverage_union(struct selector out[POLICY_SELECTOR_MAX], struct coverage_acl a, struct coverage_acl b)
+{
+    if (coverage_includes(a, b)) {
+        memcpy(out, a.entries, a.count * sizeof(*out));
+        return a.count;
+    }
+    size_t count = 0;
+    bool fits = true;
+    for (const struct selector *entry = a.entries; entry < a.entries + a.count; entry++) {
+        for (size_t i = 0; entry->deny && i < b.count;
+             i++) { /* b decides about the packets that a exempts. */
+            if (!selector_meets(entry, &b.entries[i]))
+                continue;
+            struct selector both = selector_intersection(entry, &b.entries[i]);
+            both.deny = b.entries[i].deny;
+            fits &= append(out, &count, both);
+        }
+        fits &= append(out, &count, *entry);
+    }
+    for (size_t i = 0; i < b.count; i++)
+        fits &= append(out, &count, b.entries[i]);
+    return fits ? count : 0;
 }

@@ -31,4 +31,10 @@ bool coverage_subtract(struct coverage_acl a, struct coverage_acl b, struct cove
  * entry touches are omitted. */
 bool coverage_one_way(struct coverage_acl after, struct coverage_acl before, struct coverage_walk *walk);
 
+/* Whether 'wide' encrypts every packet that 'narrow' does. False if that takes too long to prove. */
+bool coverage_includes(struct coverage_acl wide, struct coverage_acl narrow);
+/* Writes an ACL that encrypts exactly the packets that a or b does; it is a itself if that suffices. Returns its
+ * length, or 0 if it needs too many entries. */
+size_t coverage_union(struct selector out[POLICY_SELECTOR_MAX], struct coverage_acl a, struct coverage_acl b);
+
 #endif

@@ -11,7 +11,8 @@
 enum {
     ISAKMP_HEADER_LEN = 28,
     ISAKMP_MESSAGE_MAX = 32768,   /* bytes of the largest message taken or made: 256 entries of IPv6 */
-    ISAKMP_MESSAGE_FIRST = 10240, /* that builds take which tell no level (vendor_id.h); and the longest that members send */
+    ISAKMP_MESSAGE_FIRST = 10240, /* that builds take which tell no level (vendor_id.h) */
+    ISAKMP_MEMBER_MESSAGE_MAX = 16384, /* the longest that members send, which has a receipt */
     COOKIE_LEN = 8,
     NON_ESP_MARKER_LEN = 4,
 };

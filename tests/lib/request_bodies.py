@@ -210,6 +210,7 @@ EXAMPLES = {
     "cluster_priority": {"priority": 1},
     "enrol_token": {"member": "192.0.2.1"},
     "path_check": {"from": "192.0.2.1", "to": "192.0.2.2"},
+    "group_accept": {"readmit": False},
     "path_accept": {"from": "any", "to": "any"},
     "policy_rollback": {"revision": 999},
     "policy_undo": {"revision": 999},

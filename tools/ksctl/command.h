@@ -54,8 +54,9 @@ struct command {
 
 /* Each command_*.c file has one table, which ends with an empty row. */
 extern const struct command access_commands[], branch_commands[], cluster_commands[], explain_commands[],
-    follow_commands[], gdoi_commands[], keys_commands[], member_commands[], path_commands[],
-    policy_commands[], server_commands[], status_commands[], trace_commands[], upstream_commands[];
+    follow_commands[], gdoi_commands[], keys_commands[], member_commands[], accept_commands[],
+    path_commands[], policy_commands[], server_commands[], status_commands[], trace_commands[],
+    upstream_commands[];
 
 /* command_table.c */
 extern const struct command_help ksctl_help;

@@ -177,6 +177,34 @@ static void draw_barred_record(struct draw *d, struct barred_record *r)
         r->admitted[i] = draw_u32(d);
 }
 
+static void draw_ledger_record(struct draw *d, struct ledger_record *r)
+{
+    *r = (struct ledger_record){.version = draw_u64(d), .forgotten_version = draw_u64(d)};
+    if (coin(d)) {
+        r->restored_ms = draw_u64(d) | 1;
+        r->restored_version = draw_u64(d);
+        r->merged_version = draw_u64(d);
+        r->gap_version = draw_u64(d);
+        draw_bytes(d, r->origin_id, sizeof(r->origin_id));
+        r->key.len = KEYWRAP_KEY_LEN + KEYWRAP_OVERHEAD;
+        draw_bytes(d, r->key.data, r->key.len);
+    }
+    r->group_count = draw_below(d, GROUP_MAX + 1);
+    for (size_t i = 0; i < r->group_count; i++)
+        r->groups[i] = (struct ledger_group){draw_u32(d), draw_u64(d), draw_u64(d), draw_u64(d),
+                                             draw_u64(d), draw_u64(d), coin(d)};
+    r->withdrawal_count = draw_below(d, coin(d) ? 4 : LEDGER_WITHDRAWAL_MAX + 1);
+    for (struct withdrawal *entry = r->withdrawals; entry < r->withdrawals + r->withdrawal_count; entry++) {
+        *entry = (struct withdrawal){.kind = draw_below(d, WITHDRAWN_GROUP_KEYS + 1), .version = draw_u64(d)};
+        entry->group_id = coin(d) ? draw_u32(d) : BAR_ALL_GROUPS;
+        entry->mark = coin(d) ? draw_u64(d) : 0;
+        if (coin(d))
+            entry->peer = draw_prefix(d);
+        if (coin(d))
+            entry->identity = draw_identity(d);
+    }
+}
+
 static void draw_former_group(struct draw *d, struct former_group *r)
 {
     *r = (struct former_group){draw_u32(d), draw_u32(d), .identity = draw_identity(d)};

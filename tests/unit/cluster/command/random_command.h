@@ -196,6 +196,15 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         if (draw_below(d, 2) == 0)
             c->u.path_accept.from = draw_prefix(d);
         return;
+    case CMD_RECEIPT_MERGED:
+        c->u.receipt_merged.group_id = draw_u32(d);
+        c->u.receipt_merged.version = draw_u64(d);
+        c->u.receipt_merged.forgotten_version = draw_u64(d);
+        c->u.receipt_merged.withdrawals = bytes_slice(bytes_of_text("withdrawals"), 0, draw_below(d, 12));
+        return;
+    case CMD_GROUP_ACCEPTED:
+        c->u.group_accepted = (struct cmd_group_accepted){draw_u32(d), draw_below(d, 2) == 1};
+        return;
     case CMD_REKEY_FORGOTTEN:
         c->u.rekey_forgotten = (struct cmd_rekey_forgotten){draw_u32(d), draw_u32(d)};
         break;

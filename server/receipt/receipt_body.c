@@ -1,0 +1,90 @@
+#include "server/receipt/receipt_body.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/state/ks_ledger.h"
+#include "storage/record_part.h"
+
+enum { PLAINTEXT_MAX = RECEIPT_LEN_MAX - RECEIPT_HEADER_LEN - KEYWRAP_OVERHEAD };
+
+struct receipt_header receipt_current_header(const struct ks_state *state)
+{
+    const struct ledger_record *ledger = &state->ledger;
+    struct receipt_header header = {.version = ledger->version};
+    memcpy(header.origin, ledger->restored_ms != 0 ? ledger->origin_id : state->cluster.cluster_id,
+           sizeof(header.origin));
+    memcpy(header.issuer, state->cluster.cluster_id, sizeof(header.issuer));
+    return header;
+}
+
+/* Long names next to a long ACL may not all fit. The oldest withdrawals then count as forgotten. */
+static void write_withdrawals(struct writer *w, const struct ledger_record *ledger)
+{
+    const struct writer start = *w;
+    uint64_t forgotten_version = ledger->forgotten_version;
+    for (size_t first = 0; first <= ledger->withdrawal_count; first++) {
+        *w = start;
+        if (first > 0)
+            forgotten_version = MAX(forgotten_version, ledger->withdrawals[first - 1].version);
+        write_u64(w, forgotten_version);
+        for (size_t i = first; i < ledger->withdrawal_count; i++)
+            withdrawal_encode(w, &ledger->withdrawals[i]);
+        if (w->err == E_OK)
+            return;
+    }
+}
+
+err_t receipt_body_seal(struct receipt *out, struct core *core, const struct ks_group *group,
+                        const struct identity *member)
+{
+    const struct ks_state *state = core_state(core);
+    const struct group_config *config = &group->record.config;
+    const struct receipt_header header = receipt_current_header(state);
+    uint8_t plaintext[PLAINTEXT_MAX];
+    struct writer head = writer_over(out->data, RECEIPT_HEADER_LEN);
+    struct writer w = writer_over(plaintext, sizeof(plaintext));
+    struct wrap_key key = {};
+    size_t len = 0;
+    receipt_header_encode(&head, &header);
+    identity_encode(&w, member);
+    identity_encode(&w, &config->identity);
+    write_u8(&w, (uint8_t)config->mode);
+    selector_list_write(&w, config->selectors, config->selector_count);
+    write_withdrawals(&w, &state->ledger);
+    err_t err = writer_end(&w);
+    if (err == E_OK)
+        err = ks_ledger_key(&state->ledger, core_wrap_key(core), &key.key);
+    if (err == E_OK)
+        err = keywrap_seal_bytes(&key, core->rng, writer_bytes(&head), writer_bytes(&w),
+                                 out->data + RECEIPT_HEADER_LEN, &len);
+    secret_close(&key.key);
+    out->len = RECEIPT_HEADER_LEN + len;
+    return err;
+}
+
+err_t receipt_body_open(struct receipt_body *out, struct core *core, struct bytes receipt)
+{
+    struct receipt_header header;
+    struct wrap_key key = {};
+    size_t len = 0;
+    if (!receipt_header_decode(&header, receipt))
+        return E_TRUNCATED;
+    err_t err = ks_ledger_key(&core_state(core)->ledger, core_wrap_key(core), &key.key);
+    if (err == E_OK)
+        err = keywrap_open_bytes(&key, bytes_slice(receipt, 0, RECEIPT_HEADER_LEN),
+                                 bytes_slice(receipt, RECEIPT_HEADER_LEN, receipt.len - RECEIPT_HEADER_LEN),
+                                 out->plaintext, &len);
+    secret_close(&key.key);
+    if (err != E_OK)
+        return err;
+    struct reader r = reader_over((struct bytes){out->plaintext, len});
+    out->version = header.version;
+    identity_decode(&r, &out->member);
+    identity_decode(&r, &out->group);
+    out->mode = read_u8(&r);
+    out->acl_count = selector_list_read(&r, out->acl, POLICY_SELECTOR_MAX);
+    out->forgotten_version = read_u64(&r);
+    out->withdrawals = read_rest(&r);
+    return reader_end(&r);
+}

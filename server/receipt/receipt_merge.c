@@ -1,0 +1,158 @@
+#include "server/receipt/receipt_merge.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/event.h"
+#include "cluster/state/ks_ledger.h"
+#include "proto/group/coverage.h"
+#include "server/policy/policy_pipeline.h"
+
+static size_t count_lacking(const struct ledger_record *ledger, const struct receipt_body *body)
+{
+    struct withdrawal entry;
+    size_t count = 0;
+    for (struct reader r = reader_over(body->withdrawals); withdrawal_next(&r, &entry);)
+        count += ks_ledger_lacks(ledger, &entry);
+    return count;
+}
+
+bool receipt_merge_is_needed(const struct ks_state *state, const struct receipt_body *body)
+{
+    const struct ledger_record *ledger = &state->ledger;
+    const struct ks_group *group = ks_state_group_by_identity(state, &body->group);
+    if (group != NULL && body->version > ledger_group_of(ledger, group->record.id).merged_version)
+        return true;
+    return body->version > ledger->merged_version || count_lacking(ledger, body) != 0;
+}
+
+/* ---- The command ---- */
+
+static void on_merged(void *context, const struct apply_result *)
+{
+    struct core *core = context;
+    core->is_merging_receipt = false;
+}
+
+static void propose(struct core *core, struct cmd_receipt_merged merged)
+{
+    const struct command command = {
+        .type = CMD_RECEIPT_MERGED, .time_ms = core_cluster_now(core), .u.receipt_merged = merged};
+    core->is_merging_receipt = true;
+    if (core_propose(core, &command, on_merged, core) != E_OK)
+        core->is_merging_receipt = false;
+}
+
+void receipt_merge_first_contact(struct core *core, uint32_t group_id)
+{
+    propose(core, (struct cmd_receipt_merged){.group_id = group_id});
+}
+
+static void merge_withdrawals(struct core *core, const struct receipt_body *body)
+{
+    char member[ID_TEXT_MAX];
+    const struct ledger_record *ledger = &core_state(core)->ledger;
+    const struct ks_group *group = ks_state_group_by_identity(core_state(core), &body->group);
+    const size_t lacking = count_lacking(ledger, body);
+    identity_format(&body->member, member);
+    if (lacking != 0)
+        limited_event(core, RESTORE_WITHDRAWALS, lacking, member);
+    if (body->forgotten_version > ledger->merged_version)
+        limited_event(core, RESTORE_GAP, member);
+    propose(core, (struct cmd_receipt_merged){.group_id = group != NULL ? group->record.id : 0,
+                                              .version = body->version,
+                                              .forgotten_version = body->forgotten_version,
+                                              .withdrawals = body->withdrawals});
+}
+
+/* ---- The revision ---- */
+
+/* A removed router could present an old receipt, so a receipt never takes protection away. Returns false if the
+ * combined ACL would be too long. */
+static bool strengthen(struct group_config *config, struct ledger_group known,
+                       const struct receipt_body *body, bool *out_changed)
+{
+    struct selector combined[POLICY_SELECTOR_MAX];
+    const struct coverage_acl own = {config->selectors, config->selector_count};
+    const struct coverage_acl later = {body->acl, body->acl_count};
+    if (body->version > known.mode_version && body->mode < config->mode) {
+        config->mode = body->mode;
+        *out_changed = true;
+    }
+    if (body->version <= known.acl_version || coverage_includes(own, later))
+        return true;
+    const size_t count = coverage_union(combined, later, own);
+    memcpy(config->selectors, combined, count * sizeof(combined[0]));
+    config->selector_count = count;
+    *out_changed = true;
+    return count != 0;
+}
+
+static bool delete_withdrawn_keys(struct policy *document, const struct ks_state *state,
+                                  const struct receipt_body *body)
+{
+    const size_t before = document->psk_count;
+    struct withdrawal entry;
+    for (struct reader r = reader_over(body->withdrawals); withdrawal_next(&r, &entry);) {
+        const struct policy_psk *psk =
+            ks_ledger_withdrawn_key(state, &entry) != NULL ? policy_find_psk(document, &entry.peer) : NULL;
+        if (psk == NULL)
+            continue;
+        const size_t at = (size_t)(psk - document->psks);
+        KS_ARRAY_REMOVE(document->psks, document->psk_count, at);
+    }
+    return document->psk_count != before;
+}
+
+static void on_revised(struct policy_draft *draft)
+{
+    char member[ID_TEXT_MAX];
+    struct core *core = draft->core;
+    struct receipt_body *body = draft->context;
+    core->is_merging_receipt = false;
+    if (draft->outcome == DRAFT_ACCEPTED)
+        merge_withdrawals(core, body);
+    else if (draft->outcome == DRAFT_INVALID)
+        limited_event(core, RESTORE_RECEIPT_REFUSED, identity_format(&body->member, member),
+                      draft->result.why);
+    free(body);
+    policy_draft_free(draft);
+}
+
+/* Edits the draft's document. Sets its outcome unless there is something to commit. */
+static void edit_policy(struct policy_draft *draft, const struct receipt_body *body)
+{
+    const struct ks_state *state = core_state(draft->core);
+    const struct ks_group *group = ks_state_group_by_identity(state, &body->group);
+    draft->document->has_anchors = false; /* Unchanged CRLs need no check against the history. */
+    bool is_changed = delete_withdrawn_keys(draft->document, state, body);
+    if (group != NULL && !strengthen(policy_find_group_named(draft->document, group->record.config.name),
+                                     ledger_group_of(&state->ledger, group->record.id), body, &is_changed)) {
+        snprintf(draft->result.why, sizeof(draft->result.why),
+                 "its ACL and that of group %s need more than %d entries together", group->record.config.name,
+                 POLICY_SELECTOR_MAX);
+        draft->outcome = DRAFT_INVALID;
+    } else if (!is_changed) {
+        draft->outcome = DRAFT_ACCEPTED;
+    }
+}
+
+void receipt_merge_start(struct core *core, struct receipt_body *body)
+{
+    struct policy_draft *draft = NULL;
+    if (policy_draft_open(&draft, core, NULL, 0) != E_OK ||
+        policy_make_current(&draft->maker, &draft->document) != E_OK) {
+        policy_draft_free(draft);
+        free(body);
+        return;
+    }
+    draft->author = (struct policy_author){.origin = POLICY_BY_RESTORE, .name = "restore"};
+    draft->done = on_revised;
+    draft->context = body;
+    core->is_merging_receipt = true;
+    edit_policy(draft, body);
+    if (draft->outcome == DRAFT_PENDING)
+        policy_pipeline_run(draft);
+    else
+        on_revised(draft);
+}
