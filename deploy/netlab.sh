@@ -154,7 +154,7 @@ node = {
     node_key_file = "$NETLAB_DIR/ks$n.key";
     backup_key_file = "$NETLAB_DIR/backup.key";
 };
-api = { $api };
+api = { $api loopback_root_writes = true; };
 ike = { proposals = [ "aes256-sha256-ecp256", "aes256-sha256-modp2048", "aes128-sha256-modp2048" ]; lifetime_s = 1200; ${ike//%N/$n} };
 signing = { algorithm = "rsa"; bits = 2048; };
 psk = ( { peer = "10.1.0.0/16"; secret_file = "$NETLAB_DIR/psk"; } );
@@ -196,7 +196,7 @@ node = {
 cluster = { listen = "$addr"; priority = $((110 - 10 * n)); join = "$(netlab_ks_net 1).2:8482"; };
 ike = { proposals = [ "aes256-sha256-ecp256", "aes256-sha256-modp2048", "aes128-sha256-modp2048" ]; lifetime_s = 1200; ${ike//%N/$n} };
 CONF
-    [ -z "${NETLAB_API:-}" ] || echo "api = { $NETLAB_API };" >> "$NETLAB_DIR/ksd$n.conf"
+    echo "api = { ${NETLAB_API:-} loopback_root_writes = true; };" >> "$NETLAB_DIR/ksd$n.conf"
     chmod 600 "$NETLAB_DIR/ksd$n.conf"
 }
 

@@ -110,7 +110,6 @@ static err_t read_proxies(const struct conf_node *node, struct config_api *api, 
 err_t config_api_read(const struct conf_node *root, struct config_api *api, struct conf_error *error)
 {
     const struct conf_node *node = NULL;
-    api->loopback_root_writes = true;
     api->partition_grace_s = PARTITION_GRACE_DEFAULT_S;
     err_t err = conf_group(root, "api", &node, error);
     if (err != E_OK || node == NULL)

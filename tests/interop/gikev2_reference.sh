@@ -23,7 +23,7 @@ start_ksd() {
     mkdir "$NETLAB_DIR/ksd.data"
     cat > "$NETLAB_DIR/ksd.conf" <<CONF
 node = { listen = "10.7.0.1"; port = 848; data_dir = "$NETLAB_DIR/ksd.data"; node_key_file = "$NETLAB_DIR/node.key"; };
-api = { listen = "127.0.0.1"; port = 8480; };
+api = { listen = "127.0.0.1"; port = 8480; loopback_root_writes = true; };
 ike = { nat_traversal = true; half_open_max = 100; ppk = ( { id = "reference"; secret_file = "$NETLAB_DIR/ppk"; } ); };
 signing = { algorithm = "ecdsa256"; };
 psk = ( { peer = "10.7.0.0/25"; secret_file = "$NETLAB_DIR/psk"; }, { peer = "10.1.13.2"; secret_file = "$NETLAB_DIR/psk"; } );
