@@ -178,16 +178,21 @@ static void summarize(struct comparison *c, const char *group, const char *line)
     c->summary = view_append(c->summary, json_sprintf("group %s: %s", group, line));
 }
 
+static json_t *append_regions(json_t *lines, const char *group, const char *label, const json_t *regions)
+{
+    size_t count = json_array_size(regions);
+    for (size_t i = 0; i < count && i < SUMMARY_REGION_MAX; i++)
+        lines = view_append(lines, json_sprintf("group %s: %s: %s", group, label, text_of(regions, i)));
+    if (count > SUMMARY_REGION_MAX)
+        lines = view_append(
+            lines, json_sprintf("group %s: %s: and %zu more", group, label, count - SUMMARY_REGION_MAX));
+    return lines;
+}
+
 static void summarize_regions(struct comparison *c, const char *group, const struct collector *found,
                               const char *label, const char *if_incomplete)
 {
-    size_t count = json_array_size(found->list);
-    for (size_t i = 0; i < count && i < SUMMARY_REGION_MAX; i++)
-        c->summary =
-            view_append(c->summary, json_sprintf("group %s: %s: %s", group, label, text_of(found->list, i)));
-    if (count > SUMMARY_REGION_MAX)
-        c->summary = view_append(
-            c->summary, json_sprintf("group %s: %s: and %zu more", group, label, count - SUMMARY_REGION_MAX));
+    c->summary = append_regions(c->summary, group, label, found->list);
     if (!found->complete)
         summarize(c, group, if_incomplete);
 }
@@ -254,6 +259,18 @@ static json_t *loss_text(const json_t *group)
     if (json_is_true(json_object_get(group, "accepts_cleartext")))
         return json_sprintf("protection is lost: %s", cleartext_line);
     return json_string(unproven_line);
+}
+
+json_t *view_coverage_losses(json_t *list, const json_t *group)
+{
+    const char *name = json_string_value(json_object_get(group, "group"));
+    const json_t *stops = json_object_get(group, "stops");
+    if (json_is_true(json_object_get(group, "deleted")))
+        list = view_append(list, json_sprintf("group %s: is deleted, or its identity changes", name));
+    list = append_regions(list, name, stops_label, stops);
+    if (json_is_true(json_object_get(group, "accepts_cleartext")))
+        return view_append(list, json_sprintf("group %s: %s", name, cleartext_line));
+    return json_array_size(stops) > 0 ? list : view_append(list, json_sprintf("group %s: %s", name, unproven_line));
 }
 
 json_t *view_coverage_warnings(json_t *list, const json_t *coverage)

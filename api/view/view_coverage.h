@@ -16,5 +16,7 @@ enum {
 json_t *view_coverage(const struct policy *before, const struct policy *after);
 /* Appends a warning for each group that loses protection to the array, which it consumes. */
 json_t *view_coverage_warnings(json_t *list, const json_t *coverage);
+/* Likewise, appends sentences that describe the loss of one entry of "groups". */
+json_t *view_coverage_losses(json_t *list, const json_t *group);
 
 #endif

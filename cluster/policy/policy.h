@@ -6,9 +6,9 @@
  * (docs/design/decisions/revisions.md), which server/policy drives:
  *
  *   1. policy_make builds the proposed document and the cluster's current one.
- *   2. If the cluster has changed since the author read the policy, policy_merge combines both changes, and
- *      policy_outdated checks that the result does not restore access that was withdrawn meanwhile.
- *   3. policy_diff lists the edits, each with the value before and after it.
+ *   2. If the cluster has changed since the author read the policy, policy_merge combines both changes.
+ *   3. policy_diff lists the edits, each with the value before and after it. policy_readmit and
+ *      policy_outdated find those that restore withdrawn access.
  *   4. policy_verify checks that the cluster can adopt the result. A dry run ends here, with policy_preview.
  *   5. policy_propose commits the edits, which policy_commands encodes and policy_text describes.
  *

@@ -5,30 +5,15 @@
 
 #include "cluster/policy/policy_fingerprint.h"
 
-/* A stored fingerprint can begin with an extra entry, whose ID is all zeros and whose value is read_at in
- * network byte order. Releases that do not write this entry never look it up. */
 enum { ENTRY_LEN = POLICY_FINGERPRINT_LEN, ENTRY_ID_LEN = ENTRY_LEN / 2 };
 
-static bool has_read_at(const struct policy_file *record)
-{
-    static const uint8_t zero_id[ENTRY_ID_LEN];
-    return record->fingerprints.len >= ENTRY_LEN &&
-           memcmp(record->fingerprints.data, zero_id, ENTRY_ID_LEN) == 0;
-}
-
-uint64_t policy_file_read_at(const struct policy_file *record)
-{
-    if (!has_read_at(record))
-        return record->revision;
-    uint64_t revision = 0;
-    for (size_t i = ENTRY_ID_LEN; i < ENTRY_LEN; i++)
-        revision = revision << 8 | record->fingerprints.data[i];
-    return revision;
-}
-
+/* Releases up to 0.7.0 could store a revision number in a first entry whose ID is all zeros. */
 struct bytes policy_file_fingerprint(const struct policy_file *record)
 {
-    return bytes_slice(record->fingerprints, has_read_at(record) ? ENTRY_LEN : 0, SIZE_MAX);
+    static const uint8_t zero_id[ENTRY_ID_LEN];
+    const bool has_revision =
+        record->fingerprints.len >= ENTRY_LEN && memcmp(record->fingerprints.data, zero_id, ENTRY_ID_LEN) == 0;
+    return bytes_slice(record->fingerprints, has_revision ? ENTRY_LEN : 0, SIZE_MAX);
 }
 
 /* Sections that the file omits are taken from the cluster. If the operator adds one later, the merge can then
@@ -51,31 +36,19 @@ static err_t make_fingerprint(const struct policy_port *port, const struct polic
 }
 
 err_t policy_file_commit(const struct policy_port *port, const struct policy_file *record,
-                         const struct policy *policy, uint64_t read_at, cluster_done_fn done, void *context)
+                         const struct policy *policy, cluster_done_fn done, void *context)
 {
     uint8_t *computed = NULL;
     size_t len = 0;
     err_t err = make_fingerprint(port, policy, &computed, &len);
     if (err != E_OK)
         return err;
-    size_t offset = read_at != 0 ? ENTRY_LEN : 0;
-    if (offset + len > (size_t)POLICY_FINGERPRINT_MAX * ENTRY_LEN)
-        len = 0;
-    uint8_t *stored = calloc(1, ENTRY_LEN + len);
-    err = E_NO_MEMORY;
-    if (stored != NULL) {
-        for (size_t i = ENTRY_LEN; i-- > ENTRY_ID_LEN; read_at >>= 8)
-            stored[i] = (uint8_t)read_at;
-        if (len > 0)
-            memcpy(stored + offset, computed, len);
-        struct command command = {.type = CMD_POLICY_FILE, .time_ms = port->cluster_now_ms(port->context)};
-        struct policy_file *file = &command.u.policy_file.file;
-        *file = *record;
-        memcpy(file->node_id, port->node_id(port->context), NODE_ID_LEN);
-        file->fingerprints = (struct bytes){stored, offset + len};
-        err = port->propose(port->context, &command, done, context);
-    }
-    free(stored);
+    struct command command = {.type = CMD_POLICY_FILE, .time_ms = port->cluster_now_ms(port->context)};
+    struct policy_file *file = &command.u.policy_file.file;
+    *file = *record;
+    memcpy(file->node_id, port->node_id(port->context), NODE_ID_LEN);
+    file->fingerprints = (struct bytes){computed, len};
+    err = port->propose(port->context, &command, done, context);
     free(computed);
     return err;
 }

@@ -5,13 +5,9 @@
 
 #include "cluster/policy/policy_propose.h"
 
-/* Commits the record for this server, with the fingerprint of 'policy'. read_at is the value for
- * policy_file_read_at, or 0. After an error, done is not called. */
+/* Commits the record for this server, with the fingerprint of 'policy'. After an error, done is not called. */
 err_t policy_file_commit(const struct policy_port *port, const struct policy_file *record,
-                         const struct policy *policy, uint64_t read_at, cluster_done_fn done, void *context);
-/* Returns the revision at which the server first read this version of the file. record->revision
- * can be newer, because it also advances when the cluster's policy comes to match the loaded file. */
-uint64_t policy_file_read_at(const struct policy_file *record);
+                         const struct policy *policy, cluster_done_fn done, void *context);
 /* Returns the fingerprint for policy_merge. It is empty if the file has too many items. */
 struct bytes policy_file_fingerprint(const struct policy_file *record);
 

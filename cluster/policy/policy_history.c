@@ -211,7 +211,6 @@ err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *t
     err_t err = policy_history_record(txn, cursor->revision--, &record);
     if (err != E_OK)
         return err;
-    cursor->origin = record.origin;
     return command_each(record.undo, apply_undo_command, cursor);
 }
 

@@ -38,7 +38,6 @@ struct policy_cursor {
     union policy_item *items[POLICY_SECTION_COUNT]; /* ordered as in a document */
     size_t counts[POLICY_SECTION_COUNT];
     struct policy_diff reversed; /* the edits of revision + 1, without details; valid until the next step */
-    enum revision_origin origin; /* of those edits */
     const struct policy *start;
     struct anchor_record *seen_anchors; /* the sources of CRLs: the anchors of 'start', then older ones */
     size_t seen_count;

@@ -6,37 +6,25 @@
 #include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_revision.h"
 
-static err_t check_grants(const struct policy_history *history, struct store *store, struct policy_seen seen,
-                          const struct policy_diff *diff, const struct policy_grants *grants,
-                          char why[POLICY_TEXT_MAX])
+err_t policy_outdated_check(const struct policy_history *history, const struct policy *proposed, uint64_t seen,
+                            char why[POLICY_TEXT_MAX])
 {
     char text[POLICY_TEXT_MAX];
-    struct store_txn *txn = NULL;
-    err_t err = store_begin_read(store, &txn);
-    if (err != E_OK)
-        return err;
-    err = policy_readmit_check(history, txn, seen, diff, grants, why);
-    store_abort(txn);
-    if (err != E_OK || history->expired_withdrawal <= seen.all)
-        return err;
-    policy_text_grant(&grants->items[0], text);
-    return POLICY_ERROR(E_CONFIG, why,
-                        "it may restore access that was withdrawn up to revision %llu, which is no longer in "
-                        "the history: %.130s",
-                        (unsigned long long)history->expired_withdrawal, text);
-}
-
-err_t policy_outdated_check(const struct policy_history *history, struct store *store,
-                            const struct policy *proposed, struct policy_seen seen, char why[POLICY_TEXT_MAX])
-{
     struct policy_diff diff;
     struct policy_grants grants = {0};
     why[0] = '\0';
+    if (history->expired_withdrawal <= seen)
+        return E_OK;
     err_t err = policy_diff_init(&diff, history->current, proposed);
     if (err == E_OK)
         err = policy_grants_list(&diff, &grants);
-    if (err == E_OK && grants.count > 0)
-        err = check_grants(history, store, seen, &diff, &grants, why);
+    if (err == E_OK && grants.count > 0) {
+        policy_text_grant(&grants.items[0], text);
+        err = POLICY_ERROR(E_CONFIG, why,
+                           "it may restore access that was withdrawn up to revision %llu, which is no longer "
+                           "in the history: %.130s",
+                           (unsigned long long)history->expired_withdrawal, text);
+    }
     free(grants.items);
     policy_diff_close(&diff);
     return err;

@@ -1,16 +1,14 @@
-/* policy_outdated.h - checks a proposed policy against the history, so that an outdated document does not
- * reverse a withdrawal. A merge cannot ensure this, because it misses what was added and withdrawn again. */
+/* policy_outdated.h - keeps an outdated document from reversing what policy_readmit cannot find: a withdrawal
+ * that has left the history, or a revocation in a CRL. */
 #ifndef CLUSTER_POLICY_POLICY_OUTDATED_H
 #define CLUSTER_POLICY_POLICY_OUTDATED_H
 
 #include "cluster/policy/policy_crl_merge.h"
-#include "cluster/policy/policy_readmit.h"
+#include "cluster/policy/policy_history.h"
 
-/* E_CONFIG if the proposed policy restores access that an unseen revision withdrew. If an unseen withdrawal
- * through the API has left the history, the document must not grant any access. why names the cause. Like
- * the history, this can run on another thread. */
-err_t policy_outdated_check(const struct policy_history *history, struct store *store,
-                            const struct policy *proposed, struct policy_seen seen,
+/* E_CONFIG if the proposed policy grants any access, and a withdrawal through the API after revision 'seen'
+ * has left the history. why names the cause. Like the history, this can run on another thread. */
+err_t policy_outdated_check(const struct policy_history *history, const struct policy *proposed, uint64_t seen,
                             char why[POLICY_TEXT_MAX]);
 /* Merges into each CA that the document trusts again its last CRLs from the history. */
 err_t policy_outdated_merge_crls(const struct ks_state *state, struct store *store, struct policy *proposed,

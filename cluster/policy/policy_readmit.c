@@ -1,20 +1,18 @@
-/* policy_readmit.c - read it from the end. policy_readmit_check steps back through the history, and PAST is
+/* policy_readmit.c - read it from the end. policy_readmit_list steps back through the history, and PAST is
  * the policy just before the revision in hand. The check_* functions find what that revision withdrew, the
  * search_* functions choose samples where this overlaps a grant, and the try_* functions test the samples. */
 #include "cluster/policy/policy_readmit.h"
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "cluster/policy/policy_crl.h"
-#include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_group.h"
 #include "cluster/state/ks_psk.h"
 
 enum version { PAST, CURRENT, PROPOSED, VERSIONS };
 enum { COMPARISON_MAX = 1 << 26 };                    /* about a second of work */
-enum { KEY_LOOKUP_COST = 16, DECRYPTION_COST = 256 }; /* in comparisons */
+enum { KEY_LOOKUP_COST = 16, DESCRIPTION_COST = 64, DECRYPTION_COST = 256 }; /* in comparisons */
 
 struct search {
     const struct policy_maker *maker;
@@ -30,8 +28,8 @@ struct search {
     size_t key_range_count;
     struct policy_cursor policies[VERSIONS];
     size_t comparisons;
-    err_t err; /* Any error ends the search. */
-    char *why;
+    err_t err; /* Any error ends the search. E_LIMIT means that it is incomplete. */
+    struct policy_text *found;
 };
 
 /* A sample peer, and what it is tried against. */
@@ -51,23 +49,26 @@ static bool count_work(struct search *search, size_t comparisons)
 {
     search->comparisons += comparisons;
     if (search->err == E_OK && search->comparisons > COMPARISON_MAX)
-        search->err = POLICY_ERROR(E_CONFIG, search->why,
-                                   "its change is too large to check for access that was withdrawn");
+        search->err = E_LIMIT;
     return search->err == E_OK;
 }
 
 static void report_readmission(struct search *search, const struct policy_grant *grant)
 {
     char text[POLICY_TEXT_MAX];
-    if (search->err != E_OK)
+    if (!count_work(search, DESCRIPTION_COST))
         return;
     policy_text_grant(grant, text);
-    search->err =
-        POLICY_ERROR(E_CONFIG, search->why, "it would restore access that revision %llu withdrew: %.180s",
-                     (unsigned long long)search->policies[PAST].revision + 1, text);
+    for (size_t i = 0; i < search->found->listed; i++)
+        if (strcmp(search->found->lines[i], text) == 0)
+            return;
+    if (search->found->listed < POLICY_READMIT_LISTED_MAX)
+        policy_text_add(search->found, "%s", text);
+    else
+        search->err = E_LIMIT;
 }
 
-/* Finds the grant that the error message should name. */
+/* Finds the grant that the list should name. */
 static const struct policy_grant *find_grant(const struct search *search, const struct sample *sample)
 {
     for (size_t i = 0; sample->grant == NULL && i < search->key_grant_count; i++) {
@@ -490,13 +491,12 @@ static void index_proposal(struct search *search)
     }
 }
 
-err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn,
-                           struct policy_seen seen, const struct policy_diff *diff,
-                           const struct policy_grants *grants, char why[POLICY_TEXT_MAX])
+static err_t search_history(const struct policy_history *history, struct store_txn *txn,
+                            const struct policy_diff *diff, const struct policy_grants *grants,
+                            struct policy_text *found)
 {
-    struct search search = {.maker = history->maker, .diff = diff, .grants = grants, .why = why};
+    struct search search = {.maker = history->maker, .diff = diff, .grants = grants, .found = found};
     struct policy_cursor *past = &search.policies[PAST];
-    why[0] = '\0';
     search.key_ranges = calloc(diff->edit_count, sizeof(*search.key_ranges));
     if (search.key_ranges == NULL)
         return E_NO_MEMORY;
@@ -506,10 +506,8 @@ err_t policy_readmit_check(const struct policy_history *history, struct store_tx
     }
     if (search.err == E_OK)
         index_proposal(&search);
-    while (search.err == E_OK && past->revision > MAX(seen.all, history->newest - history->count)) {
+    while (search.err == E_OK && past->revision > history->newest - history->count) {
         search.err = policy_history_step_back(past, txn);
-        if (past->revision < seen.by_file && !revision_origin_is_api(past->origin))
-            continue;
         for (size_t i = 0; search.err == E_OK && i < past->reversed.edit_count; i++)
             check_edit(&search, &past->reversed.edits[i]);
     }
@@ -517,4 +515,24 @@ err_t policy_readmit_check(const struct policy_history *history, struct store_tx
         policy_history_close(&search.policies[version]);
     free(search.key_ranges);
     return search.err == E_NOT_FOUND ? E_CORRUPT : search.err;
+}
+
+err_t policy_readmit_list(const struct policy_history *history, struct store *store,
+                          const struct policy_diff *diff, struct policy_text **out)
+{
+    struct policy_grants grants = {};
+    struct store_txn *txn = NULL;
+    *out = policy_text_new(POLICY_READMIT_LISTED_MAX + 1);
+    err_t err = *out != NULL ? policy_grants_list(diff, &grants) : E_NO_MEMORY;
+    if (err == E_OK && grants.count > 0)
+        err = store_begin_read(store, &txn);
+    if (err == E_OK && grants.count > 0) {
+        err = search_history(history, txn, diff, &grants, *out);
+        store_abort(txn);
+    }
+    free(grants.items);
+    if (err != E_LIMIT)
+        return err;
+    policy_text_add(*out, "possibly access that is not listed, because the change is too large to check completely");
+    return E_OK;
 }

@@ -12,20 +12,15 @@
 #ifndef CLUSTER_POLICY_POLICY_READMIT_H
 #define CLUSTER_POLICY_POLICY_READMIT_H
 
-#include "cluster/policy/policy_grants.h"
 #include "cluster/policy/policy_history.h"
+#include "cluster/policy/policy_text.h"
 
-/* The revisions that the author of a document has seen, and may therefore reverse. */
-struct policy_seen {
-    uint64_t all;     /* every revision up to this one */
-    uint64_t by_file; /* and up to this one, those that were not made through the API */
-};
+enum { POLICY_READMIT_LISTED_MAX = 64 };
 
-/* Searches the stored revisions that were not seen, newest first. 'diff' leads from the current to the
- * proposed policy, and 'grants' lists its grants, at least one.
- * E_CONFIG: a peer is readmitted, or the search needs too many comparisons. why names the cause. */
-err_t policy_readmit_check(const struct policy_history *history, struct store_txn *txn,
-                           struct policy_seen seen, const struct policy_diff *diff,
-                           const struct policy_grants *grants, char why[POLICY_TEXT_MAX]);
+/* Searches the stored revisions, newest first, and describes each grant that readmits a peer. 'diff' leads from
+ * the current to the proposed policy. If the search ends early, the last line says so. Like the history, this
+ * can run on another thread. The caller frees *out, also after an error. */
+err_t policy_readmit_list(const struct policy_history *history, struct store *store,
+                          const struct policy_diff *diff, struct policy_text **out);
 
 #endif

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "server/daemon/server_parts.h"
+#include "server/policy/file_policy.h"
 
 /* ksd.service uses this link, because it cannot know the value of api.socket. */
 void server_reload_link_socket(const struct server *server)
@@ -58,6 +59,7 @@ static void adopt(struct server *server, struct ksd_config *config)
     if (needs_restart)
         event(CONFIG_LATER, config->path, later);
     core_configure(server->core, config);
+    file_policy_set_consent(server->core, server->reload.consent);
     server_own_show(server, config->own);
     config_free(server->config);
     server->config = config;
@@ -98,8 +100,11 @@ void server_reload(struct server *server)
     if (server_is_running(server) && server->http != NULL)
         server_web_load_client_cas(server);
     reload->again = reload->running;
-    if (!reload->running)
+    if (!reload->running) { /* A consent covers only the file that its own request causes to be read. */
+        reload->consent = reload->requested;
+        reload->requested = (struct policy_consent){};
         reload->running = server_offload(server, read_file, on_read, server) == E_OK;
+    }
     if (!reload->running)
         reject(server, server->config->path, 0, "the server is too busy to reload; try again");
 }

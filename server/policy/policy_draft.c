@@ -49,7 +49,7 @@ err_t policy_draft_open(struct policy_draft **out, struct core *core, const stru
     draft->maker = policy_load_maker(core);
     draft->store = core->ports.store != NULL ? core->ports.store(core->ports.context) : NULL;
     draft->revision = draft->result.revision = ks_revision_now(draft->maker.state);
-    draft->base = (struct policy_base){.revision = draft->revision, .seen.all = draft->revision};
+    draft->base = (struct policy_base){.revision = draft->revision, .seen = draft->revision};
     draft->findings = json_array();
     err_t err = peers != NULL ? policy_make_excerpt(&draft->maker, peers, peer_count, &draft->current)
                               : policy_make_current(&draft->maker, &draft->current);
@@ -113,6 +113,7 @@ void policy_draft_free(struct policy_draft *draft)
     free(draft->maker_copy);
     json_decref(draft->findings);
     json_decref(draft->coverage);
+    json_decref(draft->losses);
     json_decref(draft->description);
     if (draft->is_large && ports->offload != NULL &&
         ports->offload(ports->context, free_documents, free, draft) == E_OK)

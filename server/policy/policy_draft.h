@@ -14,9 +14,15 @@ struct policy_base {
     bool needs_merge; /* Otherwise the document replaces that revision, which must still be current. */
     /* The recorded ksd.conf to merge against, borrowed until the merge. NULL uses the history instead. */
     const struct policy_file *file;
-    struct policy_seen seen;
+    uint64_t seen; /* the newest revision that the author is known to have seen */
     bool
         is_reused; /* The author has applied a file since that revision, perhaps an earlier version of this one. */
+};
+
+/* What the author allows a change to do (policy_gate.h). */
+struct policy_consent {
+    bool confirm; /* It may lose protection. */
+    bool readmit; /* It may restore withdrawn access. */
 };
 
 struct policy_author {
@@ -24,6 +30,7 @@ struct policy_author {
     char name[POLICY_AUTHOR_MAX];
     const struct audit_record *request;      /* of an API request, for its user and address; or NULL */
     bool groups_only;                        /* The author's role may change nothing but groups. */
+    struct policy_consent consent;
     uint8_t change_id[POLICY_CHANGE_ID_LEN]; /* Optional; a change with this ID commits only once. */
     char summary[POLICY_TEXT_MAX]; /* Optional; it replaces the list of changes in log and history. */
 };
@@ -35,7 +42,9 @@ enum draft_outcome {
     DRAFT_OUTDATED,        /* Another change was committed first. */
     DRAFT_INTERRUPTED,     /* The policy changed between two steps. */
     DRAFT_CONFLICT,        /* The merge failed. E_NOT_FOUND means that the base has left the history. */
-    DRAFT_RESTORES_ACCESS, /* It would restore or keep access that its author may not intend. */
+    DRAFT_OLD_BASE,        /* Its base is too old to tell whether it restores or keeps withdrawn access. */
+    DRAFT_READMITS,        /* It would restore withdrawn access without consent. */
+    DRAFT_UNCONFIRMED,     /* It would lose protection without consent. */
     DRAFT_FORBIDDEN,       /* result.why names a section that the author may not change. */
     DRAFT_INVALID,         /* result.why says why the cluster cannot adopt it. */
     DRAFT_FAILED,          /* The server could not evaluate it; see result.err. */
@@ -68,10 +77,12 @@ struct policy_draft {
     struct policy *proposed;      /* the document itself, or the result of the merge */
     struct policy_diff diff;      /* from current to proposed */
     struct policy_text *changes;  /* the same in words */
-    struct policy_text *restores; /* the access that a rollback or an undo restores */
+    struct policy_text *restores; /* the withdrawn access that it restores */
+    bool readmits;                /* Some of that admits a peer that is excluded now. */
     json_t *coverage;             /* the effect on traffic (api/view/view_coverage.h) */
+    json_t *losses;               /* the losses of protection that need consent, in words */
     json_t *findings;             /* warnings for the author; the source may add its own first */
-    json_t *description;          /* for a request: the four fields above, as the body of the reply */
+    json_t *description;          /* for a request: the body of the reply */
     struct policy_audit audit;    /* the records to commit with the revision */
     enum draft_outcome outcome;
     struct policy_result result;

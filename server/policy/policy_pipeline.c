@@ -10,6 +10,7 @@
 #include "cluster/policy/policy_fingerprint.h"
 #include "cluster/policy/policy_outdated.h"
 #include "cluster/policy/policy_verify.h"
+#include "server/policy/policy_gate.h"
 #include "server/policy/policy_load.h"
 #include "server/policy/policy_report.h"
 
@@ -108,11 +109,10 @@ static uint64_t expected_revision(const struct policy_draft *draft)
 
 /* ---- validate ---- */
 
-/* A merge cannot see access that was granted and withdrawn again since the base, but the history shows it. */
-static bool has_unseen_revisions(const struct policy_draft *draft)
+static bool has_doubtful_base(const struct policy_draft *draft)
 {
-    return draft->store != NULL && draft->revision > 1 && draft->base.seen.all < draft->revision &&
-           policy_draft_find_earlier(draft) == NULL;
+    const bool misses_withdrawal = draft->base.seen < draft->maker.state->policy.expired_withdrawal;
+    return (misses_withdrawal || draft->base.is_reused) && policy_draft_find_earlier(draft) == NULL;
 }
 
 /* If a file is edited and applied twice with the same revision, the merge takes the first edit for another
@@ -135,17 +135,16 @@ static void check_reused_base(struct policy_draft *draft)
                               json_string("changes since the file's revision are kept, including your own; "
                                           "to reverse one, export the policy again"));
     }
-    policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED);
+    policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_OLD_BASE : DRAFT_FAILED);
     free(grants.items);
     policy_diff_close(&kept);
 }
 
 /* Runs on the worker thread. */
-static void check_revocations(struct policy_draft *draft)
+static void check_base(struct policy_draft *draft)
 {
-    err_t err = policy_outdated_check(&draft->history, draft->store, draft->proposed, draft->base.seen,
-                                      draft->result.why);
-    if (policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED) &&
+    err_t err = policy_outdated_check(&draft->history, draft->proposed, draft->base.seen, draft->result.why);
+    if (policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_OLD_BASE : DRAFT_FAILED) &&
         draft->base.is_reused)
         check_reused_base(draft);
 }
@@ -253,6 +252,24 @@ static void finish_dry_run(struct policy_draft *draft)
     draft->done(draft);
 }
 
+static void pass_gate(struct policy_draft *draft)
+{
+    if (!policy_gate_check(draft))
+        draft->done(draft);
+    else
+        (draft->dry_run ? finish_dry_run : propose)(draft);
+}
+
+static void find_restored_access(struct policy_draft *draft)
+{
+    if (policy_gate_needs_history(draft)) {
+        policy_draft_open_history(draft);
+        policy_draft_step(draft, policy_gate_find_restored, pass_gate);
+    } else {
+        pass_gate(draft);
+    }
+}
+
 static void finish_validation(struct policy_draft *draft)
 {
     if (!merge_crls(draft) || !check_role(draft)) {
@@ -263,16 +280,16 @@ static void finish_validation(struct policy_draft *draft)
     policy_report_find_shared_teks(draft);
     policy_draft_mark_if_large(draft, draft->current, 0);
     policy_draft_mark_if_large(draft, draft->proposed, 0);
-    policy_draft_step(draft, compare, draft->dry_run ? finish_dry_run : propose);
+    policy_draft_step(draft, compare, find_restored_access);
 }
 
 void policy_pipeline_run(struct policy_draft *draft)
 {
     if (!merge(draft)) {
         draft->done(draft);
-    } else if (has_unseen_revisions(draft)) {
+    } else if (has_doubtful_base(draft)) {
         policy_draft_open_history(draft);
-        policy_draft_step(draft, check_revocations, finish_validation);
+        policy_draft_step(draft, check_base, finish_validation);
     } else {
         finish_validation(draft);
     }

@@ -7,9 +7,9 @@
  *
  *   merge      If others changed the policy since the base, both edits are kept. If both changed one item
  *              differently, they conflict. CRLs never do: the newest one of each issuer is kept.
- *   validate   The result must not undo a revocation that the author has not seen, or exceed the author's
- *              role.
+ *   validate   The base must be recent enough, and the result must not exceed the author's role.
  *   compare    The differences from the current policy are listed, with their effect on traffic.
+ *   gate       A loss of protection or restored access needs the author's consent (policy_gate.h).
  *   propose    cluster/policy/policy_propose.h checks the result against the cluster's state, and commits
  *              it as one revision unless another was committed first. A dry run only makes the check.
  *   report     The change goes to the log and the audit log (policy_report.h).
@@ -19,7 +19,8 @@
  * policy_input.h defines a parsed API request. Each file calls only those listed before it:
  *
  *   documents   policy_load: from a configuration or the history; policy_patch, policy_body: from a request
- *   pipeline    policy_draft, policy_report, policy_pipeline
+ *   files       file_modes
+ *   pipeline    policy_draft, policy_report, policy_gate, policy_pipeline
  *   ksd.conf    file_cache, file_policy
  *   CRL files   crl_scan, crl_update: a further source of drafts, which change only CRLs
  *   API         policy_reversal, policy_reply, policy_request: changes; policy_query: reading */

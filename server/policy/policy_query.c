@@ -7,6 +7,7 @@
 #include "api/view/view_doc.h"
 #include "cluster/policy/policy_crl_merge.h"
 #include "cluster/policy/policy_history.h"
+#include "server/policy/file_modes.h"
 #include "server/policy/policy_load.h"
 #include "server/policy/policy_reply.h"
 
@@ -84,6 +85,8 @@ void policy_query_diff(struct core *core, const struct policy_input *input, stru
     if (err == E_OK)
         err = input->to_file ? policy_load_config(core, core->config, SIZE_MAX, &to, why)
                              : policy_load_revision(core, input->to_revision, &to);
+    if (err == E_OK && input->to_file)
+        file_modes_raise(to, from, NULL);
     if (err == E_OK)
         err = (input->to_file ? policy_crl_merge_compare : policy_text_compare)(from, to, SIZE_MAX, &changes);
     if (err == E_OK)

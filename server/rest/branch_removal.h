@@ -35,6 +35,8 @@ void branch_removal_report_evicted(const struct branch_removal *removal, struct 
 /* After branch_removal_prepare: whether the router may hold the keys of that group. */
 bool branch_removal_resets(const struct branch_removal *removal, const struct ks_group *group);
 
+/* Refuses a request that would readmit this removed identity without saying so. */
+void branch_readmission_refuse(struct reply *reply, const struct identity *identity);
 /* Adds a notice of the readmission to findings, and the credentials with which the removed router can return. */
 void branch_readmission_findings(const struct ks_state *state, const struct identity *identity,
                                  bool by_certificate, bool by_policy_key, json_t *findings);

@@ -76,6 +76,7 @@ static json_t *render_token(struct op *op)
 static void explain_token(struct op *op, err_t err)
 {
     const struct enrol_input *enrol = op->data;
+    const struct identity identity = identity_from_addr(&enrol->member);
     const struct map *psks = err == E_FULL ? &cluster_state(op->cluster)->psks : NULL;
     if (psks != NULL && psks->count >= psks->max)
         op_cause(op, "at most %zu pre-shared keys can exist; remove an unused one", psks->max);
@@ -86,7 +87,7 @@ static void explain_token(struct op *op, err_t err)
     else if (err == E_EXISTS)
         op_cause(op, "that address already has a pre-shared key and does not need to enrol");
     else if (err == E_NOT_AUTHORIZED && !enrol->readmits && is_removed(op))
-        op_cause(op, "that branch has been removed; to readmit it, use ksctl enrol command");
+        branch_readmission_refuse(&op->reply, &identity);
     else if (err == E_NOT_AUTHORIZED)
         op_cause(op,
                  "that address is not in the member list of group %s, nor a branch of it with the credential "

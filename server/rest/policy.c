@@ -13,7 +13,7 @@ enum { HISTORY_DEFAULT = 64, HISTORY_MAX = 1024 };
 static const char *const show_names[] = {"as", NULL};
 static const char *const diff_names[] = {"from", "to", NULL};
 static const char *const history_names[] = {"limit", NULL};
-static const char *const change_names[] = {"dry_run", "author", "act", "previewed", NULL};
+static const char *const change_names[] = {"dry_run", "author", "act", "previewed", "confirm", "readmit", NULL};
 
 static void read_group(struct op *op, const char *name)
 {
@@ -75,6 +75,8 @@ static void read_options(const struct call *call, struct reply *reply, struct po
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "If-Match: expected the ETag of the policy, such as \"7\", or *");
     input->dry_run = handler_flag(call, reply, "dry_run");
+    input->author.consent.confirm = handler_flag(call, reply, "confirm");
+    input->author.consent.readmit = handler_flag(call, reply, "readmit");
     if (request_number(call->request, "previewed", 1, INT64_MAX, &input->previewed) != E_OK)
         reply_problem(reply, PROBLEM_BAD_REQUEST, "previewed: expected a revision number");
     if (author != NULL && strlen(author) >= sizeof(input->author.name))

@@ -23,6 +23,7 @@
 #define heap_fault_hit() false
 #define heap_fault_left() (-1L)
 #else
+#include "server/policy/file_policy.h"
 #include "tests/lib/test.h"
 void *__real_malloc(size_t size); /* of the linker's --wrap: the rig's own memory never fails */
 #endif
@@ -495,9 +496,11 @@ static inline err_t rig_rekey(struct rig *rig)
 }
 
 /* Loads the edited configuration, as SIGHUP does. */
+/* As "ksctl reload --yes". */
 static inline void rig_reload(struct rig *rig)
 {
     core_configure(rig->core, &rig->config);
+    file_policy_set_consent(rig->core, (struct policy_consent){.confirm = true});
     rig_settle(rig);
 }
 

@@ -282,7 +282,7 @@ RECODE(revision_record, revision_record,
        COVER(2, r->origin == POLICY_BY_REST && r->evictions.by_group == 1 && r->undo.len != 0),
        COVER(6, r->keeps_access))
 RECODE(policy_file_record, policy_file, COVER(2, r->refused && r->revision == 3 && r->fingerprints.len != 0),
-       COVER(5, policy_file_read_at(r) + 1 == r->revision))
+       COVER(5, policy_file_fingerprint(r).len < r->fingerprints.len))
 RECODE(barred_record, barred_record, COVER(2, r->proof_mark == 0xc3 && is_text(r->by, "admin")),
        COVER(2, is_text(r->by, "")), COVER(3, r->proof_mark == 0xc7), COVER(4, r->proof_issuer != 0),
        COVER(4, r->group_id == BAR_ALL_GROUPS && r->admitted_count == 1 && r->admitted[0] == 8))

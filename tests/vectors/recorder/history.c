@@ -470,8 +470,12 @@ void revise(int way)
 #if RELEASE_LEVEL >= 5
     struct policy_file file = {.revision = policy_revision(state), .refused = way == POLICY_BY_REST};
     REQUIRE_OK(policy_make_digest(&maker, policy, file.digest));
+#if RELEASE_LEVEL >= 8
+    REQUIRE_OK(policy_file_commit(&port, &file, policy, on_noted, &noted));
+#else
     REQUIRE_OK(
         policy_file_commit(&port, &file, policy, file.refused ? 0 : file.revision - 1, on_noted, &noted));
+#endif
 #elif RELEASE_LEVEL >= 3
     REQUIRE_OK(policy_file_note(&port, policy, NULL, policy_revision(state), way == POLICY_BY_REST, on_noted,
                                 &noted));

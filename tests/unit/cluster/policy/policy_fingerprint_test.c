@@ -38,7 +38,7 @@ static void the_fingerprint_of_a_file_is_replicated(void **state)
     assert_ok(policy_make_digest(&maker, file, digest));
     struct policy_file record = {.revision = 7, .refused = true};
     memcpy(record.digest, digest, sizeof(digest));
-    assert_ok(policy_file_commit(&port, &record, file, 0, save_apply_result, ks));
+    assert_ok(policy_file_commit(&port, &record, file, save_apply_result, ks));
     const struct policy_file *stored = ks_revision_file_of(&ks->state, this_node);
     assert_non_null(stored);
     assert_int_equal(stored->revision, 7);
@@ -47,7 +47,7 @@ static void the_fingerprint_of_a_file_is_replicated(void **state)
     assert_memory_equal(stored->digest, digest, sizeof(digest));
     assert_int_equal(stored->fingerprints.len, (RELEASED_SETTING_ENTRIES + 4) * POLICY_FINGERPRINT_LEN);
     assert_ok(
-        policy_file_commit(&port, &(struct policy_file){.revision = 8}, file, 0, save_apply_result, ks));
+        policy_file_commit(&port, &(struct policy_file){.revision = 8}, file, save_apply_result, ks));
     assert_int_equal(ks->state.policy.file_count, 1);
     assert_false(ks_revision_file_of(&ks->state, this_node)->refused);
     policy_free(file);

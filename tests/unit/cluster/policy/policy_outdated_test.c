@@ -3,6 +3,7 @@
  * A model is a policy as an array of numbers (flat_model.h). Each group has GROUP_VALUES of them, of which
  * the first says whether it exists. Keys, CAs and the signing key size start at PSKS, CAS and SIGNING. */
 #include "cluster/policy/policy_outdated.h"
+#include "cluster/policy/policy_readmit.h"
 #include "cluster/state/ks_revision.h"
 #include "proto/crypto/crl_index.h"
 #include "tests/lib/pki.h"
@@ -28,14 +29,33 @@ static bool restores_withdrawn_access(const struct model *history, uint64_t know
     return false;
 }
 
+/* E_CONFIG if the document may reverse a withdrawal after the known revision. why has the findings. */
+static err_t check_since(struct ks *ks, struct policy_history history, const struct policy *proposed,
+                         uint64_t known_revision)
+{
+    struct policy_diff diff;
+    struct policy_text *restored = NULL;
+    err_t err = policy_outdated_check(&history, proposed, known_revision, why);
+    if (err != E_OK)
+        return err;
+    if (history.count > history.newest - known_revision)
+        history.count = history.newest - known_revision;
+    assert_ok(policy_diff_init(&diff, history.current, proposed));
+    assert_ok(policy_readmit_list(&history, ks->store, &diff, &restored));
+    policy_text_join(restored, why, POLICY_TEXT_MAX);
+    err = restored->count > 0 ? E_CONFIG : E_OK;
+    free(restored);
+    policy_diff_close(&diff);
+    return err;
+}
+
 static err_t check_outdated(struct ks *ks, const struct model *current, const struct model *proposed,
                             uint64_t known_revision)
 {
     struct policy_maker maker = maker_of(ks);
     struct policy *from = build_policy(ks, current), *to = build_policy(ks, proposed);
     const struct policy_history history = policy_history_of(&maker, from);
-    err_t err =
-        policy_outdated_check(&history, ks->store, to, (struct policy_seen){.all = known_revision}, why);
+    err_t err = check_since(ks, history, to, known_revision);
     policy_free(from);
     policy_free(to);
     return err;
@@ -135,9 +155,7 @@ static void a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl(voi
     assert_ok(policy_make_current(&maker, &current));
     const struct policy_history history = policy_history_of(&maker, current);
     for (uint64_t known_revision = 1; known_revision <= removal; known_revision++)
-        assert_err(policy_outdated_check(&history, ks->store, &proposed,
-                                         (struct policy_seen){.all = known_revision}, why),
-                   known_revision < removal ? E_CONFIG : E_OK);
+        assert_err(check_since(ks, history, &proposed, known_revision), known_revision < removal ? E_CONFIG : E_OK);
     policy_free(current);
     pki_close(&router);
     pki_close(&ca);
@@ -183,8 +201,7 @@ static err_t check_after_change(struct ks *ks, struct policy *past, struct polic
     assert_true(commit_and_free(ks, current).changed);
     assert_ok(policy_make_current(&maker, &current));
     const struct policy_history history = policy_history_of(&maker, current);
-    err_t err = policy_outdated_check(&history, ks->store, proposed,
-                                      (struct policy_seen){.all = known.revision}, why);
+    err_t err = check_since(ks, history, proposed, known.revision);
     policy_free(current);
     policy_free(proposed);
     return err;

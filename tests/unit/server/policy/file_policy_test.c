@@ -263,33 +263,6 @@ static void a_file_that_names_the_current_revision_is_applied_whole(void **state
     rig_free(rig);
 }
 
-static uint64_t read_at(struct rig *rig)
-{
-    return policy_file_read_at(ks_revision_file_of(&rig->state, rig->node_id));
-}
-
-/* An edit is checked against other servers' edits after read_at (cluster/policy/policy_readmit.h). */
-static void read_at_advances_only_when_an_edit_is_accepted(void **state)
-{
-    (void)state;
-    struct rig *rig = bootstrap();
-    change_elsewhere(rig, 3600, 86400);
-    change_elsewhere(rig, 7200, 86400);
-    reload(rig);
-    restart(rig);
-    assert_int_equal(ks_revision_file_of(&rig->state, rig->node_id)->revision, 4);
-    assert_int_equal(read_at(rig), 2);
-    change_elsewhere(rig, 1800, 86400);
-    rig->groups[0].tek_lifetime_s = 2400;
-    reload(rig);
-    restart(rig);
-    assert_int_equal(read_at(rig), 2);
-    rig->groups[0].tek_lifetime_s = 1800;
-    reload(rig);
-    assert_int_equal(read_at(rig), 5);
-    rig_free(rig);
-}
-
 static void an_edit_can_be_reverted_in_the_file(void **state)
 {
     (void)state;
@@ -478,7 +451,6 @@ int main(void)
         cmocka_unit_test(edits_of_different_settings_are_merged),
         cmocka_unit_test(a_section_that_returns_unedited_needs_the_current_revision),
         cmocka_unit_test(a_file_that_names_the_current_revision_is_applied_whole),
-        cmocka_unit_test(read_at_advances_only_when_an_edit_is_accepted),
         cmocka_unit_test(an_edit_can_be_reverted_in_the_file),
         cmocka_unit_test(a_rejected_conflict_is_not_applied_by_a_restart),
         cmocka_unit_test(a_rejected_file_becomes_the_base_once_the_cluster_matches_it),

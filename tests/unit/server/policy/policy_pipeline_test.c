@@ -2,6 +2,7 @@
  * After bootstrap(), the policy is at revision 2, and its group G1 has a TEK lifetime of 7200 s. */
 #include "server/policy/policy_pipeline.h"
 
+#include "tests/unit/server/member.h"
 #include "tests/unit/server/policy/policy_rig.h"
 
 static void save_outcome(struct policy_draft *draft)
@@ -18,6 +19,7 @@ static void narrow_acl(struct rig *rig, enum revision_origin origin, enum draft_
     assert_ok(policy_make_current(&draft->maker, &draft->document));
     draft->document->groups[0].selectors[0].dst.bits++;
     draft->author.origin = origin;
+    draft->author.consent.confirm = origin != POLICY_BY_UPSTREAM;
     draft->done = save_outcome;
     draft->context = out;
     *out = DRAFT_PENDING;
@@ -257,7 +259,7 @@ static void a_reload_that_keeps_the_acl_is_audited_too(void **state)
 static size_t reload_and_count_warnings(struct rig *rig)
 {
     events_mark();
-    core_configure(rig->core, &rig->config);
+    rig_reload(rig);
     rig_pass(rig, 1000);
     assert_int_equal(events_since(POLICY_CHANGED), 1);
     return events_since(POLICY_TEKS_SHARED);
@@ -282,6 +284,46 @@ static void a_reload_warns_if_it_changes_the_acl_of_shared_teks(void **state)
     rig_free(rig);
 }
 
+static void only_the_reload_that_was_confirmed_may_lose_protection(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    struct rig_member member = {0};
+    rig_pass(rig, 2000);
+    member_register(rig, &member, 13, 2);
+    member_close(&member);
+    for (uint64_t before = 2; before <= 3; before++) {
+        rig->groups[0].selectors[0].dst.bits++;
+        core_configure(rig->core, &rig->config);
+        rig_pass(rig, 1000);
+        assert_int_equal(revision(rig), before);
+        assert_non_null(strstr(file_policy_rejection(rig->core), "group G1: stops being encrypted"));
+        rig_reload(rig);
+        rig_pass(rig, 1000);
+        assert_int_equal(revision(rig), before + 1);
+        assert_null(file_policy_rejection(rig->core));
+    }
+    rig_free(rig);
+}
+
+static void a_weaker_mode_in_the_file_is_neither_applied_nor_a_difference(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    rig->groups[0].mode = GROUP_MODE_RECEIVE_ONLY;
+    for (uint32_t lifetime_s = 7200; lifetime_s <= 7300; lifetime_s += 100) {
+        rig->groups[0].tek_lifetime_s = lifetime_s;
+        events_mark();
+        rig_reload(rig);
+        rig_pass(rig, 2000);
+        assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, lifetime_s);
+        assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_ENCRYPT);
+        assert_int_equal(events_since(CONFIG_ODD), 1);
+        assert_int_equal(core_policy_differs(rig->core), 0);
+    }
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -294,6 +336,8 @@ int main(void)
         cmocka_unit_test(a_loss_of_protection_is_audited_by_its_own_commit),
         cmocka_unit_test(a_reload_that_keeps_the_acl_is_audited_too),
         cmocka_unit_test(a_reload_warns_if_it_changes_the_acl_of_shared_teks),
+        cmocka_unit_test(only_the_reload_that_was_confirmed_may_lose_protection),
+        cmocka_unit_test(a_weaker_mode_in_the_file_is_neither_applied_nor_a_difference),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -53,7 +53,7 @@ static struct reply *send_input(struct rig *rig, struct policy_input input, cons
 
 static struct reply *send_request(struct rig *rig, enum policy_verb verb, const char *group, const char *body)
 {
-    struct policy_input input = {.verb = verb};
+    struct policy_input input = {.verb = verb, .author.consent.confirm = true};
     snprintf(input.group, sizeof(input.group), "%s", group);
     return send_input(rig, input, body);
 }
@@ -234,6 +234,7 @@ static void a_repeated_change_returns_its_first_result(void **state)
         size_t i = step < 2 * ARRAY_LEN(rows) ? step / 2 : step % ARRAY_LEN(rows);
         struct policy_input input = rows[i].input;
         input.author.change_id[0] = (uint8_t)(i + 1);
+        input.author.consent.readmit = true;
         struct reply *reply = send_input(rig, input, rows[i].body);
         if (reply->status != 200)
             fail_msg("row %zu, step %zu: %s", i, step, json_dumps(reply->body, 0));
@@ -253,7 +254,7 @@ static void a_repeated_change_returns_its_first_result(void **state)
     free_with_store(rig, dir);
 }
 
-static void an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forbidden(void **state)
+static void an_invalid_merge_is_reported_only_if_it_is_not_forbidden(void **state)
 {
     (void)state;
     char dir[] = "/tmp/policy-request-XXXXXX";
@@ -265,14 +266,134 @@ static void an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forb
     for (int dry_run = 0; dry_run <= 1; dry_run++) {
         const struct policy_input input = {
             .verb = POLICY_PATCH, .revision = 2, .author.groups_only = true, .dry_run = dry_run};
-        expect_reply(send_input(rig, input, "{" ADD_G2(8) "," ADD_KEY("10.9.0.1") "}"), 409,
-                     "based on revision 2, and");
+        expect_reply(send_input(rig, input, "{" ADD_G2(8) "," ADD_KEY("10.9.0.1") "}"), 403,
+                     "Changing psk requires crypto-officer");
         expect_reply(send_input(rig, input, "{" ADD_G2(8) "," ADD_KEY("10.9.0.2") "}"), 403,
                      "Changing psk requires crypto-officer");
         expect_reply(send_input(rig, input, "{" ADD_G2(8) "}"), 422, "duplicate group name G2");
     }
     assert_int_equal(revision(rig), 4);
     free_with_store(rig, dir);
+}
+
+#define G1_FILE(settings)                                                                                    \
+    "{'conf': 'groups = ({ name = \\'G1\\'; identity = 3333; server_address = \\'10.1.11.2\\'; " settings    \
+    " policy = ({ src = \\'0.0.0.0/0\\'; }); });'}"
+
+static void a_loss_of_protection_needs_confirmation_once_the_group_has_a_member(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *patch, *effect;
+    } rows[] = {
+        {"{'mode': 'passive'}", "group G1: members start to accept cleartext"},
+        {"{'mode': 'receive-only'}", "group G1: stops being encrypted: ip 0.0.0.0/0"},
+        {"{'policy': [{'src': '0.0.0.0/1'}]}", "group G1: stops being encrypted: ip 128.0.0.0/1"},
+        {"{'policy': [{'action': 'deny', 'protocol': 'tcp'}, {'src': '0.0.0.0/0'}]}", "encrypted: tcp"},
+        {"{'identity': 9}", "group G1: is deleted"},
+        {"null", "group G1: is deleted"},
+    };
+    for (size_t i = 0; i < 2 * ARRAY_LEN(rows); i++) {
+        const bool has_member = i % 2 != 0;
+        const char *patch = rows[i / 2].patch, *effect = rows[i / 2].effect;
+        struct policy_input input = {.verb = POLICY_PATCH, .group = "G1", .author.consent.readmit = true};
+        struct rig_member member = {0};
+        struct rig *rig = bootstrap();
+        expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'policy': [{'src': '0.0.0.0/0'}]}"), 200, "");
+        rig_pass(rig, 2000);
+        if (has_member) {
+            member_register(rig, &member, 13, 2);
+            expect_reply(send_input(rig, input, patch), 409, "confirmation-required");
+            expect_reply(send_input(rig, input, patch), 409, effect);
+            input.dry_run = true;
+            expect_reply(send_input(rig, input, patch), 200, "\"losses\": [\"group G1");
+            input.dry_run = false;
+            input.author.consent.confirm = true;
+            member_close(&member);
+        }
+        assert_int_equal(revision(rig), 3);
+        expect_reply(send_input(rig, input, patch), 200, "\"revision\": 4");
+        rig_free(rig);
+    }
+}
+
+static void a_group_whose_only_member_was_evicted_still_needs_confirmation(void **state)
+{
+    (void)state;
+    char dir[] = "/tmp/policy-request-XXXXXX";
+    struct rig *rig = bootstrap_with_store(dir);
+    struct rig_member member = {0};
+    rig_pass(rig, 2000);
+    member_register(rig, &member, 13, 2);
+    member_close(&member);
+    expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'members': ['10.9.0.1']}"), 200, "");
+    rig_pass(rig, 600000);
+    assert_int_equal(rig_g1(rig)->members.count + rig_g1(rig)->former.count + rig_g1(rig)->absent.count, 0);
+    expect_reply(send_input(rig, (struct policy_input){.verb = POLICY_PATCH, .group = "G1"}, "{'mode': 'passive'}"),
+                 409, "confirmation-required");
+    free_with_store(rig, dir);
+}
+
+static void restoring_access_needs_readmit_whatever_the_base(void **state)
+{
+    (void)state;
+    static const char both[] = "{'psk': {'10.9.0.1': {'secret': 'one'}, '10.9.0.2': {'secret': 'two'}}}";
+    static const struct {
+        struct policy_input input;
+        const char *body;
+    } rows[] = {
+        {{.verb = POLICY_PATCH}, both},
+        {{.verb = POLICY_PATCH, .has_match = true, .match = 4}, both},
+        {{.verb = POLICY_PATCH, .revision = 2}, both},
+        {{.verb = POLICY_UNDO, .revision = 4}, "{}"},
+        {{.verb = POLICY_ROLLBACK, .revision = 3}, "{}"},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        char dir[] = "/tmp/policy-request-XXXXXX";
+        struct rig *rig = bootstrap_with_store(dir);
+        struct policy_input input = rows[i].input;
+        input.author.consent.confirm = true;
+        expect_reply(send_request(rig, POLICY_PATCH, "", both), 200, "\"revision\": 3");
+        expect_reply(send_request(rig, POLICY_PATCH, "", "{'psk': {'10.9.0.1': null, '10.9.0.2': null}}"), 200,
+                     "\"revision\": 4");
+        expect_reply(send_input(rig, input, rows[i].body), 409, "readmission-required");
+        expect_reply(send_input(rig, input, rows[i].body), 409, "deleted pre-shared key for 10.9.0.1/32");
+        expect_reply(send_input(rig, input, rows[i].body), 409, "deleted pre-shared key for 10.9.0.2/32");
+        input.dry_run = true;
+        expect_reply(send_input(rig, input, rows[i].body), 200, "\"restores\": [\"deleted pre-shared key");
+        expect_reply(send_request(rig, POLICY_PATCH, "", "{" ADD_KEY("10.9.0.3") "}"), 200, "\"revision\": 5");
+        input.dry_run = false;
+        input.match = 5;
+        input.author.consent = (struct policy_consent){.readmit = true};
+        expect_reply(send_input(rig, input, rows[i].body), 200, "\"revision\": 6");
+        free_with_store(rig, dir);
+    }
+}
+
+static void undoing_a_wider_member_list_readmits_nobody(void **state)
+{
+    (void)state;
+    char dir[] = "/tmp/policy-request-XXXXXX";
+    struct rig *rig = bootstrap_with_store(dir);
+    struct policy_input widen = {.verb = POLICY_PATCH, .group = "G1", .author.consent.readmit = true};
+    expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'members': ['10.1.13.0/24']}"), 200, "\"revision\": 3");
+    expect_reply(send_input(rig, widen, "{'members': ['10.1.0.0/16']}"), 200, "\"revision\": 4");
+    expect_reply(send_input(rig, (struct policy_input){.verb = POLICY_UNDO, .revision = 4}, "{}"), 200,
+                 "\"revision\": 5");
+    free_with_store(rig, dir);
+}
+
+static void a_file_raises_the_mode_but_never_lowers_it(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    const struct policy_input input = {.verb = POLICY_PUT, .has_match = true, .author.consent = {true, true}};
+    expect_reply(send_input(rig, input, G1_FILE("mode = \\'passive\\';")), 200, "mode passive in the file is ignored");
+    assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_ENCRYPT);
+    expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'mode': 'receive-only'}"), 200, "\"changed\": true");
+    expect_reply(send_input(rig, input, G1_FILE("mode = \\'passive\\';")), 200, "\"changed\": true");
+    assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_PASSIVE);
+    rig_free(rig);
 }
 
 static void a_dry_run_lists_changes_without_making_them(void **state)
@@ -513,7 +634,12 @@ int main(void)
         cmocka_unit_test(a_patch_of_a_long_key_list_leaves_the_other_keys_alone),
         cmocka_unit_test(a_change_to_an_older_revision_is_a_conflict),
         cmocka_unit_test(a_repeated_change_returns_its_first_result),
-        cmocka_unit_test(an_invalid_merge_is_reported_only_if_it_is_neither_outdated_nor_forbidden),
+        cmocka_unit_test(an_invalid_merge_is_reported_only_if_it_is_not_forbidden),
+        cmocka_unit_test(a_loss_of_protection_needs_confirmation_once_the_group_has_a_member),
+        cmocka_unit_test(a_group_whose_only_member_was_evicted_still_needs_confirmation),
+        cmocka_unit_test(restoring_access_needs_readmit_whatever_the_base),
+        cmocka_unit_test(undoing_a_wider_member_list_readmits_nobody),
+        cmocka_unit_test(a_file_raises_the_mode_but_never_lowers_it),
         cmocka_unit_test(a_dry_run_lists_changes_without_making_them),
         cmocka_unit_test(an_error_names_the_invalid_acl_entry),
         cmocka_unit_test(a_dry_run_names_incompatible_members),

@@ -41,6 +41,7 @@ struct server {
     json_t *rejected_file;     /* the last version that it rejected, or NULL */
     struct ksd_config *parsed; /* owns the lists in rig->config */
     bool is_verbose;
+    bool readmits;                   /* Reloads may restore withdrawn access. */
     bool has_api_changes;            /* The API has made changes that have not been reverted. */
     unsigned loads_after_withdrawal; /* reloads and restarts while a withdrawn peer had no access */
     peer_set admitted;               /* can register in G1 now */
@@ -59,6 +60,7 @@ static inline void send_put(struct rig *rig, json_t *body, struct reply *out)
 {
     struct policy_input input = {
         .verb = POLICY_PUT, .body = body, .has_match = true, .match = ks_revision_now(&rig->state)};
+    input.author.consent = (struct policy_consent){.confirm = true, .readmit = true};
     bool is_done = false;
     *out = (struct reply){0};
     assert_ok(policy_request_run(rig->core, &input, out, on_reply, &is_done));
@@ -127,7 +129,8 @@ static inline bool load_file(struct server *server, enum action action)
         rig_open_core(rig);
         core_ready(rig->core, true);
     } else {
-        rig_reload(rig);
+        core_configure(rig->core, &rig->config);
+        file_policy_set_consent(rig->core, (struct policy_consent){.confirm = true, .readmit = server->readmits});
     }
     rig_pass(rig, STEP_DURATION_MS);
     config_free(server->parsed);

@@ -218,7 +218,7 @@ static json_t *replace_file(struct server *server, json_t *file)
     return previous;
 }
 
-/* The manual's procedure for a rejected file is to name the revision in it. */
+/* The manual's procedure for a rejected file is to name the revision in it, and to reload with --readmit. */
 static enum property_result the_revision_readmits(struct server *server)
 {
     peer_set excluded = server->withdrawn & ~server->admitted;
@@ -231,6 +231,9 @@ static enum property_result the_revision_readmits(struct server *server)
         return nobody_was_readmitted(server) == VIOLATED ? VIOLATED : VACUOUS;
 
     server->rig->config.revision = revision(server->rig);
+    if (server_load(server, RELOAD) && nobody_was_readmitted(server) == VIOLATED)
+        return VIOLATED; /* The revision alone resolves only conflicts. */
+    server->readmits = true;
     if (!server_load(server, RELOAD) || !server_has_applied_file(server))
         return VIOLATED;
     return (server->admitted & excluded) != 0 ? HOLDS : VACUOUS;
