@@ -3,12 +3,12 @@ import { BRANCH_ACTS } from './branches.js';
 import { act, look } from './data.js';
 import { h } from './dom.js';
 import { draftOf } from './draft.js';
-import { confirmationText, outcomeView } from './outcome.js';
+import { confirmationText, consentQuery, outcomeView } from './outcome.js';
 import { PATH_ACTS } from './paths.js';
 import { branchCount, mark, shortList } from './words.js';
 
 /** @typedef {import('./dom.js').Child} Child */
-/** @typedef {{ title?: string, detail?: string, lines?: string[] }} Refusal */
+/** @typedef {{ title?: string, detail?: string, lines?: string[], effects?: string[] }} Refusal */
 /**
  * @typedef {object} Question
  * @property {string} title
@@ -52,7 +52,7 @@ const ACTS = {
     apply(path) {
         const draft = draftOf(path), { base, text, outcome } = draft, title = `Apply as revision ${base + 1}`;
         if (!outcome) return { title, problem: { title: 'The draft has no dry run yet' } };
-        return { title, button: 'Apply', type: confirmationText(outcome), details: outcomeView(outcome), run: () => draft.apply(text, base) };
+        return { title, button: 'Apply', type: confirmationText(outcome), details: outcomeView(outcome), run: () => draft.apply(text, base, outcome) };
     },
     rollback : (number) => reversal('rollback', number, `Roll back to revision ${number}`, 'Roll back'),
     undo : (number) => reversal('undo', number, `Undo revision ${number}`, 'Undo'),
@@ -74,7 +74,7 @@ async function reversal(route, number, title, button)
         button,
         type : confirmationText(body),
         details : [ outcomeView(body), h('p.quiet', 'This creates a new revision; the history is kept.') ],
-        run : () => act('POST', `/v1/policy/${route}?previewed=${body.revision}`, request,
+        run : () => act('POST', `/v1/policy/${route}?previewed=${body.revision}${consentQuery(body)}`, request,
                         {'If-Match' : `"${body.revision}"`})
     };
 }
@@ -83,7 +83,7 @@ async function reversal(route, number, title, button)
  * The detail often begins with the title.
  * @param {Refusal} problem
  */
-function whyNot({ title = 'Refused', detail = '', lines }) {
+function whyNot({ title = 'Refused', detail = '', effects, lines = effects }) {
     const rest = detail.toLowerCase().startsWith(title.toLowerCase()) ? detail.slice(title.length).replace(/^: /, '') : detail;
     return h('div', h('p', mark('bad', rest ? `${title}: ${rest}` : title)), lines && shortList(lines));
 }

@@ -45,36 +45,46 @@ function readSettings(form, branch) {
         labels: isUntouched ? branch?.labels ?? {} : Object.fromEntries(labels) };
 }
 
-/** @param {FormData} form */
-async function add(form) {
-    const identity = String(form.get('identity')).trim(), settings = readSettings(form);
-    if (typeof settings === 'string') return refusal(settings);
+/** @param {any} result */
+const addedView = ({ identity, enrolment, findings }) => (enrolment || findings.length > 0) && [findingsView(findings),
+    enrolment && (enrolment.ok ? commandView(identity, enrolment.body.command)
+        : mark('warn', `${identity} was added without a token: ${enrolment.body.detail}. A crypto officer can select Enrol in its row.`))];
+
+/** @param {string} identity @param {Settings & { readmit?: boolean }} settings @returns {Promise<{ ok: boolean, body: any, next?: Question }>} */
+async function create(identity, settings) {
     const added = await act('PUT', branchPath(identity), settings, { 'If-None-Match': '*' });
     if (added.body.status === 412) return refusal(`Branch ${identity} already exists`);
+    if (added.body.type?.endsWith(':readmission-required'))
+        return { ok: true, body: added.body, next: { title: `Readmit ${identity}`, button: 'Readmit', type: identity, told: addedView,
+            says: [`${identity} was removed. If its old credential is still valid, the removed router can return.`],
+            run: () => create(identity, { ...settings, readmit: true }) } };
     if (!added.ok || settings.credential !== 'enrolment') return added;
     return { ok: true, body: { ...added.body, identity, enrolment: await createEnrolment(settings.groups[0], identity) } };
 }
 
+/** @param {FormData} form */
+async function add(form) {
+    const settings = readSettings(form);
+    return typeof settings === 'string' ? refusal(settings) : create(String(form.get('identity')).trim(), settings);
+}
+
 /** @returns {Question} */
 export const addBranch = () => ({
-    title: 'Add a branch', button: 'Add branch', says: ['Adding a removed branch readmits it.'], run: add,
+    title: 'Add a branch', button: 'Add branch', says: ['Enrolling a removed address readmits it.'], run: add, told: addedView,
     fields: [h('label', 'WAN address, or the name in its certificate', h('input', { name: 'identity', required: true, autocomplete: 'off', spellcheck: 'false' })),
         ...settingsFields()],
-    told: ({ identity, enrolment, findings }) => (enrolment || findings.length > 0) && [findingsView(findings),
-        enrolment && (enrolment.ok ? commandView(identity, enrolment.body.command)
-            : mark('warn', `${identity} was added without a token: ${enrolment.body.detail}. A crypto officer can select Enrol in its row.`))],
 });
 
 /**
  * What an edit does to the access of the branch.
- * @param {Branch} branch @param {Settings} settings @param {string[]} changes From the dry run.
+ * @param {Branch} branch @param {Settings} settings @param {boolean} readmits
  */
-function consequences({ identity, credential, groups }, settings, changes) {
+function consequences({ identity, credential, groups }, settings, readmits) {
     const left = groups.filter((name) => !settings.groups.includes(name));
     return [
         left.length > 0 && `The branch loses access to ${left.join(', ')}. If it holds their keys, the keys are replaced.`,
         settings.credential !== credential && 'The branch loses access until it registers with the new credential. If it holds group keys, they are replaced.',
-        changes.some((line) => line.startsWith(`branch ${identity} readmitted`)) && 'This address was removed. Saving readmits it.',
+        readmits && 'This address was removed. Saving readmits it.',
     ].filter((line) => line !== false);
 }
 
@@ -89,9 +99,9 @@ export async function editBranch(identity) {
     const branch = found.body;
     const told = (/** @type {{ findings: string[] }} */ { findings }) => findings.length > 0 && findingsView(findings);
 
-    /** @param {Settings} settings @param {string} query */
-    async function put(settings, query) {
-        const reply = await act('PUT', branchPath(identity) + query, settings, found.tag ? { 'If-Match': found.tag } : { 'If-None-Match': '*' });
+    /** @param {Settings} settings @param {string} query @param {boolean} readmit */
+    async function put(settings, query, readmit) {
+        const reply = await act('PUT', branchPath(identity) + query, { ...settings, readmit }, found.tag ? { 'If-Match': found.tag } : { 'If-None-Match': '*' });
         return reply.body.status === 412 ? refusal('The branch was changed or removed while you were editing. Cancel, and open it again') : reply;
     }
 
@@ -99,11 +109,12 @@ export async function editBranch(identity) {
     async function run(form) {
         const settings = readSettings(form, branch);
         if (typeof settings === 'string') return refusal(settings);
-        const preview = await put(settings, '?dry_run=true');
+        const preview = await put(settings, '?dry_run=true', true);
         if (!preview.ok) return preview;
-        const says = consequences(branch, settings, preview.body.changes);
-        if (says.length === 0) return put(settings, '');
-        return { ...preview, next: { title, button, says: [...says, ...preview.body.findings], type: identity, told, run: () => put(settings, '') } };
+        const readmits = preview.body.changes.some((/** @type {string} */ line) => line.startsWith(`branch ${identity} readmitted`));
+        const says = consequences(branch, settings, readmits);
+        if (says.length === 0) return put(settings, '', false);
+        return { ...preview, next: { title, button, says: [...says, ...preview.body.findings], type: identity, told, run: () => put(settings, '', readmits) } };
     }
 
     return { title, button, run, told, fields: settingsFields(branch),

@@ -2,7 +2,7 @@
 import { OPERATORS, act, look, redraw } from './data.js';
 import { h } from './dom.js';
 import { merge } from './merge.js';
-import { outcomeView } from './outcome.js';
+import { consentQuery, outcomeView } from './outcome.js';
 import { mark } from './words.js';
 
 const TYPING_PAUSE_MS = 400;
@@ -71,10 +71,10 @@ export class Draft {
 
     /**
      * Applies exactly what was previewed. The server refuses it if the policy has changed since.
-     * @param {string} text @param {number} base
+     * @param {string} text @param {number} base @param {import('./types.js').Outcome} outcome
      */
-    async apply(text, base) {
-        const answer = await this.send(`?previewed=${base}`, text, base);
+    async apply(text, base, outcome) {
+        const answer = await this.send(`?previewed=${base}${consentQuery(outcome)}`, text, base);
         if (answer.ok) Object.assign(this, { original: text, text, base: answer.body.revision, outcome: null });
         return answer;
     }

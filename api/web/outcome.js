@@ -50,6 +50,12 @@ export function outcomeView(outcome) {
 }
 
 /**
+ * The query parameters with which the server accepts the effects that the user has seen and confirmed.
+ * @param {Outcome} outcome
+ */
+export const consentQuery = (outcome) => `&confirm=${outcome.coverage.loses_protection}&readmit=${Boolean(outcome.restores?.length)}`;
+
+/**
  * Returns undefined if a click is enough.
  * @param {Outcome} outcome
  */

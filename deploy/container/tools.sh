@@ -57,7 +57,7 @@ run_ksctl() {
     [[ -z ${QUORATE_SCRIPT:-} || -z ${KSCTL_SERVER:-}${KSCTL_PROFILE:-} ]] ||
         die "this ksctl reaches only the key servers of this host; unset KSCTL_SERVER and KSCTL_PROFILE, or use the package quorate-cli"
     # Each server has its own file, so a reload goes to all of them.
-    if [[ $* =~ ^((--)?json )?reload( (--)?json)?$ ]]; then servers=$(local_servers); fi
+    if [[ $* =~ ^((--)?json )?reload( (--)?json| --yes| --readmit)*$ ]]; then servers=$(local_servers); fi
     [ -n "$servers" ] || servers=$(running_server) || return 1
     for n in $servers; do
         [ "$servers" = "$n" ] || printf 'ks%s: ' "$n" >&2

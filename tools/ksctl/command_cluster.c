@@ -5,6 +5,7 @@
 #include "base/conf/saved_word.h"
 #include "base/secret.h"
 #include "tools/ksctl/command.h"
+#include "tools/ksctl/consent.h"
 
 enum { TOKEN_LINE_MAX = 512 }; /* bytes with the line break and NUL; the server validates the length */
 
@@ -91,6 +92,23 @@ static void render_enrolments(FILE *out, const json_t *answer)
         text_at(row, "token_state"), is_there(row, "token_expires") ? text_at(row, "token_expires") : "-");
 }
 
+static enum exit_code reload(struct ksctl *k, json_t **out)
+{
+    struct consent consent = consent_of_options(k);
+    enum exit_code code;
+    do {
+        char query[32] = "";
+        const char *parameters = consent_parameters(consent);
+        if (parameters[0] != '\0')
+            snprintf(query, sizeof(query), "?%s", parameters + 1);
+        json_decref(*out);
+        code = client_send(k->client, (struct client_request){PATH_reload, .query = query, .quiet = true}, out);
+    } while (code == EXIT_REFUSED && consent_ask(k, *out, &consent));
+    if (code == EXIT_REFUSED && *out != NULL)
+        client_explain(k->client, *out);
+    return code;
+}
+
 const struct command cluster_commands[] = {
     {"cluster init",
      "Bootstrap a new cluster on this key server\n"
@@ -159,10 +177,12 @@ const struct command cluster_commands[] = {
      "enrol revoke 10.1.13.2", .route = PATH_enrol_revoke,
      .message = "Member {revoked} can no longer register with its enrolled key", .name = NAME_ADDRESS,
      .flags = ALL_GROUPS},
-    {"reload",
+    {"reload [--yes] [--readmit]",
      "Reload this key server's configuration file\n"
-     "Waits for the outcome, and fails with the reason if the file is rejected.",
-     .route = PATH_reload, .message = "Configuration reloaded"},
+     "Waits for the outcome, and fails with the reason if the file is rejected.\n"
+     "  --yes       confirm a loss of protection, and do not ask\n"
+     "  --readmit   allow the file to restore access that was withdrawn",
+     "reload --yes", .run = reload, .message = "Configuration reloaded"},
     {"cluster check",
      "Compare the state of all key servers\n"
      "The result appears in \"cluster status\".",
