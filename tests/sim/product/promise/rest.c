@@ -186,7 +186,11 @@ void rest_start(struct rest_call *call)
         .mark = &no_mark};
     while (strcmp(method_name(routed.method), call->method) != 0)
         routed.method++;
-    if (request_parse(&request, call->path) != E_OK)
+    /* The simulated operators intend all effects of their policy changes. */
+    char target[sizeof(call->path) + 32];
+    const bool changes_policy = routed.method != METHOD_GET && strncmp(call->path, "/v1/policy", 10) == 0;
+    snprintf(target, sizeof(target), "%s%s", call->path, changes_policy ? "?confirm=true&readmit=true" : "");
+    if (request_parse(&request, target) != E_OK)
         abort();
     if (routed.method != METHOD_GET)
         sim_trace(s->sim, "operator at server %d: %s %s %.400s", s->index, call->method, call->path,

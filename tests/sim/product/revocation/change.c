@@ -312,8 +312,9 @@ void change_branches(struct world *w, struct change *change, bool bulk)
     change->apply = apply_branches;
     if (!bulk) {
         change->readmit = true;
-        change_request(change, "PUT", branch_json(w, change->rows), "/v1/branches/%s",
-                       identity_text(change->rows->identity, text));
+        json_t *branch = branch_json(w, change->rows);
+        json_object_set_new(branch, "readmit", json_true());
+        change_request(change, "PUT", branch, "/v1/branches/%s", identity_text(change->rows->identity, text));
         return;
     }
     json_t *list = json_array();

@@ -1,14 +1,16 @@
 /* conf_file.c - operators change access through the API and in ksd.conf, and configuration management puts
  * earlier versions of that file back. The rules are:
  *
- * - A file restores access that the API withdrew only if its revision shows that its author saw the withdrawal.
- * - An edit takes effect if it readmits nobody, or only peers that the same server's file withdrew.
+ * - A file restores withdrawn access only in a reload with --readmit. The operator gives that option if the file's
+ *   revision shows that its author saw every withdrawal through the API that the file reverses.
+ * - An edit takes effect if it readmits nobody, or has that option.
  * - A file that was not edited changes nothing.
  * - Health reports an edit that did not take effect, until that is resolved, and no other file.
  *
  * A grant is a policy item on which one router's access depends. It has only two values, so edits never conflict. */
 #include <stdlib.h>
 
+#include "server/policy/file_policy.h"
 #include "tests/sim/product/revocation/world.h"
 
 enum { RANGE_KEY, HOST_KEY, ANCHOR, LIST_ENTRY, OPEN_GROUP, GRANTS, ALL_GRANTS = (1 << GRANTS) - 1 };
@@ -21,7 +23,6 @@ struct grant {
     struct party *party;
     int withdrawn_by;           /* BY_API, or the server whose file did it */
     uint64_t withdrawn_in;      /* a revision */
-    bool once_withdrawn_by_api; /* A file may need a revision, even if a file withdrew it last. */
 };
 
 struct version {
@@ -32,6 +33,7 @@ struct version {
 struct server_file {
     struct version current, accepted;
     bool was_tried;    /* The server had a quorum, and did not merely restart with the same file. */
+    bool may_readmit;  /* The last load was a reload with --readmit. */
     bool has_baseline; /* It is certain which version the server accepted last. */
 };
 
@@ -83,7 +85,6 @@ static void record_policy(struct files *f, struct version policy, int author)
 {
     EACH (i, f->policy.grants & ~policy.grants) {
         f->grants[i].withdrawn_by = author;
-        f->grants[i].once_withdrawn_by_api |= author == BY_API;
         f->grants[i].withdrawn_in = policy.revision;
     }
     f->policy = policy;
@@ -169,8 +170,6 @@ static void write_file(struct files *f, struct sim_server *s, struct version ver
     s->config.groups = parsed->groups;
     s->config.group_count = parsed->group_count;
     s->config.revision = version.revision;
-    if (s->sim->plant == PLANT_NEW_FILE && version.grants != f->servers[s->index].current.grants)
-        s->config.revision = f->policy.revision; /* Every changed file counts as up to date. */
     sim_trace(s->sim, "server %d: file has grants %02x and revision %llu, policy has %02x and %llu", s->index,
               version.grants, (unsigned long long)version.revision, f->policy.grants,
               (unsigned long long)f->policy.revision);
@@ -190,11 +189,7 @@ static unsigned must_not_restore(const struct files *f, struct version version)
 
 static bool must_accept(const struct files *f, int server, struct version version, unsigned edited)
 {
-    EACH (i, edited & version.grants & ~f->policy.grants)
-        if (version.revision != 0 ? version.revision < f->grants[i].withdrawn_in
-                                  : f->grants[i].withdrawn_by != server || f->grants[i].once_withdrawn_by_api)
-            return false;
-    return true;
+    return f->servers[server].may_readmit || (edited & version.grants & ~f->policy.grants) == 0;
 }
 
 #define EXPECT_FILE(invariant, condition)                                                                    \
@@ -281,8 +276,11 @@ static void load(struct files *f, struct sim_server *s, struct version version, 
     if (by_restart)
         crash_server(w, s);
     write_file(f, s, version);
+    file->may_readmit = !by_restart && w->isolated_server < 0 && must_not_restore(f, version) == 0;
     if (!by_restart) {
+        const bool is_careless = w->sim->plant == PLANT_NEW_FILE; /* Every reload has --readmit. */
         core_configure(s->core, &s->config);
+        file_policy_set_consent(s->core, (struct policy_consent){.readmit = file->may_readmit || is_careless});
         shell_turn_soon(s);
     }
     if (w->isolated_server >= 0) {
