@@ -8,9 +8,9 @@ use_gikev2() { echo 'protocol = "gikev2";' >> "$NETLAB_DIR/gm$1.conf"; }   # N
 registrations() { e2e_log_count "gm$1" GM_REGS_COMPL; }                    # N
 has_registered() { [ "$(registrations "$1")" -ge "$2" ]; }                 # N TIMES
 reaches() { netlab_in "h$1" ping -q -c 1 -W 1 "192.168.$((12 + $2)).10"; } # FROM TO
-change_group() { # SERVER JSON
+change_group() { # SERVER JSON [QUERY]
     netlab_in "ks$1" curl -fsS --unix-socket "$NETLAB_DIR/ks$1.data/ksd.sock" -X PATCH -H 'Content-Type: application/json' \
-        -H 'If-Match: *' -o /dev/null -d "$2" 'http://localhost/v1/policy/groups/G1'
+        -H 'If-Match: *' -o /dev/null -d "$2" "http://localhost/v1/policy/groups/G1${3:-}"
 }
 
 # rekey SERVER: requests a rekey and waits until its delivery is over.

@@ -10,6 +10,7 @@ prints() { # REGEX COMMAND...: keeps the output and the exit status.
     [[ $output =~ $1 ]] || { echo "$output"; return 1; }
 }
 output_omits() { [[ -n $output && ! $output =~ $1 ]] || { echo "$output"; return 1; }; }
+confirms() { KSCTL_INTERACTIVE=1 ctl "$@" <<< y; } # Unlike --yes, this does not skip the check of the branches.
 refuses() { prints "could lose traffic; first $2" ctl policy mode "$1" && [ "$status" = 1 ]; } # MODE REGEX
 waits_for() { netlab_wait 30 prints "next step: $2" ctl status && refuses "$@"; }              # MODE REGEX
 follow_status() { netlab_wait 60 prints "next step: .* run ksctl policy mode G1 $1" ctl status && prints "mode $1, was" ctl policy mode G1 "$1"; }
@@ -113,14 +114,15 @@ live_wan() { # BACKEND
     check "the WAN carries ESP" wan_carries_only esp
     check "the rollout is over" netlab_wait 30 prints $'^Status: healthy\n.* 2 healthy' ctl status
     check "passive mode cannot be skipped on the way back" refuses receive-only 'run ksctl policy mode G1 passive'
-    check "the group returns to passive mode" prints 'mode passive, was' ctl policy mode passive
+    check "a script cannot lower the mode without --yes" prints 'add --yes.*start to accept cleartext' ctl policy mode passive
+    check "the group returns to passive mode" prints 'mode passive, was' confirms policy mode passive
     check "both sites follow" netlab_wait 60 both_in passive
     end_ping
     check "these three steps lost $lost packets" [ "$lost" = 0 ]
 
     # The user backend drops packets that are already on their way to be encrypted.
     begin_ping
-    check "the group returns to receive-only as soon as that is allowed" netlab_wait 60 ctl policy mode receive-only
+    check "the group returns to receive-only as soon as that is allowed" netlab_wait 60 confirms policy mode receive-only
     check "both sites follow" netlab_wait 60 both_in receive-only
     end_ping
     check "that interrupted the ping for $gap_ms ms" [ "$gap_ms" -le "$(gap_limit_ms)" ]

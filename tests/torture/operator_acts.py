@@ -154,12 +154,17 @@ def edit(world: World, role: str, part: str, value: str, start: bool = False) ->
         server.reload()
     if both is None:
         said = answer_of(world, n, mark, ("POLICY_REFUSED",))
-        code, text = server.ksctl("policy", "apply", f"{lab.DIR}/ksd{n}.conf", "--over", str(world.revision(n)))
+        code, text = server.ksctl("policy", "apply", f"{lab.DIR}/ksd{n}.conf", "--over", str(world.revision(n)), "--yes", "--readmit")
         if code != 0:
             raise Finding(f"ks{n} refuses its file over the present revision too: {text}")
         world.policy = mine
         follow_list(world)
         return f"ks{n}: {said}\n{text}"
+    if both.extra < before.extra:  # Neither a signal nor a start can confirm a shorter ACL.
+        answer_of(world, n, mark, ("POLICY_REFUSED",))
+        code, text = server.ksctl("reload", "--yes")
+        if code != 0:
+            raise Finding(f"ks{n} refuses a confirmed reload: {text}")
     world.policy = both
     if start and both == before:  # a start says nothing of a file that the cluster agrees with
         return f"ks{n}: nothing to change"
@@ -175,12 +180,12 @@ def regret(world: World, role: str, seconds: str) -> str:
     """Delete the group and restore it. No traffic is lost, unless the answer warns that the members lose their keys."""
     n, start = world.named(role), time.monotonic()
     before = world.revision(n)
-    status, text = lab.call(n, "PUT", "/v1/policy", 10, {"groups": []}, before)
+    status, text = lab.call(n, "PUT", "/v1/policy?confirm=true", 10, {"groups": []}, before)
     if status != 200:
         raise Finding(f"ks{n} does not take the group away: {status} {text}")
     world.empty.add(int(text["revision"]))
     lab.let_pass(float(seconds))
-    code, said = world.servers[n].ksctl("policy", "rollback", str(before))
+    code, said = world.servers[n].ksctl("policy", "rollback", str(before), "--readmit")
     if code != 0:
         raise Finding(f"ks{n} does not bring revision {before} with the group back: {said}")
     if "lose their keys at once" in json.dumps(text):
@@ -208,7 +213,7 @@ def apply_file(world: World, role: str, part: str, value: str) -> str:
     path = f"{lab.DIR}/policy.conf"
     with open(path, "w") as file:
         file.write(wanted.text(PSK, world.revision(n)))
-    code, text = world.servers[n].ksctl("policy", "apply", path)
+    code, text = world.servers[n].ksctl("policy", "apply", path, "--yes")
     if code != 0:
         raise Finding(f"ks{n} does not apply {part} {value}: {text}")
     world.policy = wanted

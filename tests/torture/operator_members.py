@@ -65,7 +65,7 @@ def follow_list(world: World) -> None:
 def set_list(world: World, role: str, members: tuple[str, ...]) -> str:
     n = world.named(role)
     wanted = replace(world.policy, members=members)
-    status, text = lab.call(n, "PATCH", "/v1/policy/groups/G1", 10, {"members": list(members)}, world.revision(n))
+    status, text = lab.call(n, "PATCH", "/v1/policy/groups/G1?readmit=true", 10, {"members": list(members)}, world.revision(n))
     if status != 200:
         raise Finding(f"ks{n} does not take the members {members}: {status} {text}")
     world.policy = wanted

@@ -116,7 +116,7 @@ completed=$(e2e_log_count gm2 GM_REGS_COMPL)
 netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm2.conf" clear crypto gdoi > /dev/null
 check "it returns once it is admitted" netlab_wait 20 e2e_log_at_least gm2 GM_REGS_COMPL $((completed + 1))
 netlab_in ks1 curl -sf -o /dev/null -X PATCH -H 'Content-Type: application/json' -d '{"identity": 4444}' \
-    http://127.0.0.1:8480/v1/policy/groups/G1
+    'http://127.0.0.1:8480/v1/policy/groups/G1?confirm=true'
 check "a removal also ends the keys of a renumbered group" \
     removed 10.1.14.2 '.access_ended and [.evictions[].state] == ["done"]'
 check "and the log gives the cause" e2e_log_at_least ksd1 'KS_GROUP_RESET.*lost access.*deleted or renumbered' 1

@@ -51,7 +51,7 @@ check "a dry run lists the removed and the added entry" grep -q 'Dry run against
 told=$(sed -n 's/^Rekey of group G1: \([0-9]*\) bytes, [2-9] IP fragments.*/\1/p' "$NETLAB_DIR/look")
 check "and how long the rekey is: ${told:-none}" test -n "$told"
 netlab_capture push wan gm1
-netlab_ksctl 1 policy apply "$NETLAB_DIR/edit.conf" > /dev/null
+netlab_ksctl 1 policy apply "$NETLAB_DIR/edit.conf" --yes > /dev/null
 check "the edit's rekey comes" netlab_wait 20 seq_is 1
 check "and is acknowledged" netlab_wait 20 e2e_log_at_least ksd1 'REKEY_DONE.*2 acknowledged' 1
 netlab_stop push INT

@@ -73,7 +73,7 @@ check "so does a dry run" says 'deny tcp any any eq 179' edit '' --dry-run
 check "its rekey arrives" netlab_wait 30 e2e_log_at_least gm1 SA_TEK_UPDATED 2
 check "the agent keeps its deny entry" says 'deny +tcp.*179' agent 1 show crypto gdoi gm acl
 check "and its mode" says 'Inbound Optional' agent 1 show crypto gdoi gm
-check "the mode is removed and the deny entry changed" edit 's/mode = "passive";//; s/port = 179/port = "ssh"/'
+check "the mode is removed and the deny entry changed" edit 's/mode = "passive";//; s/port = 179/port = "ssh"/' --yes
 check "both members fetch the mode" netlab_wait 40 modes_are encrypt encrypt
 check "and the entry" says 'deny +tcp.*22' agent 1 show crypto gdoi gm acl
 check "with one more registration" [ "$(e2e_log_count gm2 GM_REGS_COMPL)" = 2 ]

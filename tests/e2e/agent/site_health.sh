@@ -79,8 +79,7 @@ check "and show that the rule is intended" becomes 4 healthy
 netlab_stop gm3
 check "a stopped GDOI agent passes no traffic" is_cut_off 1 2
 
-netlab_ksctl 1 policy export | sed 's/^\( *\)identity = 3333;/& mode = "passive";/' > passive.conf
-require "the group changes to passive mode" netlab_ksctl 1 policy apply "$PWD/passive.conf" --yes
+require "the group changes to passive mode" netlab_ksctl 1 policy mode G1 passive --yes
 netlab_start ping h4 ping -n -q -i 0.5 192.168.14.10
 check "that is no fault" becomes 4 rollout
 netlab_in wan nft 'add table ip wan; add chain ip wan transit { type filter hook forward priority 0; }; add rule ip wan transit ip protocol esp drop'

@@ -259,6 +259,15 @@ def requested_change(program, form):
     return next((request for request in result.requests if not request.startswith(("GET ", "check contact"))), "-")
 
 
+def with_consent(form, request):
+    """After 0.7.0, --yes confirms a policy change to the server, and only --readmit readmits a branch with a pre-shared key."""
+    if " /v1/policy" in request and "--yes" in form and "--dry-run" not in form and "confirm=" not in request:
+        return request.replace("? ", "?&confirm=true ", 1)
+    if form.startswith("branch add") and "--readmit" not in form and '"credential": "psk"' in request:
+        return request.replace(', "readmit": true', "")
+    return request
+
+
 def variants(program, form):
     """Yields the form without its optional parts, and then with all its options."""
     yield re.sub(r" \[.*?\]| \.\.\.(?= -)", "", form)
@@ -287,7 +296,7 @@ def main(mode, name, upstream, directory):
     else:
         rows = released
         for _, form, expected in rows:
-            actual = requested_change(program, form)
+            actual, expected = requested_change(program, form), with_consent(form, expected)
             require(actual == expected, [form], actual, expected)
     require(len(rows) >= 40, [name], rows)
     print(f"# {len(rows)} commands")

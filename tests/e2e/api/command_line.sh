@@ -151,7 +151,7 @@ check "gm-agent accepts its options in any order" generated orders gm-agent "$di
 ksctl branch remove 10.1.30.2 > /dev/null
 check "the second group is removed" says 'G2 removed' policy rollback "$with_one_group" --yes
 check "ksctl accepts every released form" generated released ksctl "$socket"
-check "the second group is added again" says 'G2 added' policy rollback $((with_one_group + 1)) --yes
+check "the second group is added again" says 'G2 added' policy rollback $((with_one_group + 1)) --readmit
 check "ksctl accepts its options in any order" generated orders ksctl "$socket"
 
 netlab_start removal ks1 "$NETLAB_BIN/ksctl" branch remove 'New York' --wait

@@ -233,7 +233,7 @@ class Test:
             preview = server.request(change.method, change.path + "?dry_run=true", change.body)
             if apply:
                 expect("POLICY_PROTECTION_LOST" not in server.new_events(), "a dry run logged POLICY_PROTECTION_LOST")
-                reply = server.request(change.method, change.path, change.body)
+                reply = server.request(change.method, change.path + "?readmit=true", change.body)
                 server.read_policy()
                 expect(after in (None, server.policy), f"the stored policy is not the requested one: {policy_json(server.policy)}")
                 after = server.policy
@@ -280,7 +280,7 @@ class Test:
             return self.server.request("PUT", "/v1/policy?dry_run=true", policy_json(policy))["coverage"]
 
         def install(policy):
-            self.server.request("PUT", "/v1/policy", policy_json(policy))
+            self.server.request("PUT", "/v1/policy?readmit=true", policy_json(policy))
             self.server.read_policy()
 
         everywhere, wide = Prefix.parse("0.0.0.0/0"), permit("10.0.0.0/7")

@@ -37,11 +37,11 @@ def draw(number, revision):
     lifetimes = {n: {"tek": {"lifetime_s": 1000 + 3 * number + n}} for n in SERVERS}
     server = dice.choice(SERVERS)
     if lab.get(server, "/v1/policy/groups/G2", TIMEOUT_S):
-        return [(server, "DELETE", "/v1/policy/groups/G2", None, revision)], [200]
+        return [(server, "DELETE", "/v1/policy/groups/G2?confirm=true", None, revision)], [200]
     return dice.choice((
         ([(n, "PATCH", "/v1/policy/groups/G1", lifetimes[n], revision) for n in SERVERS], [200, 409, 409]),
         ([(n, "PATCH", "/v1/policy/groups/G1", lifetimes[n], None) for n in SERVERS], [200, 200, 200]),
-        ([(server, "PUT", "/v1/policy/groups/G2", GROUP, None)], [200])))
+        ([(server, "PUT", "/v1/policy/groups/G2?readmit=true", GROUP, None)], [200])))
 
 
 def transfers():

@@ -184,7 +184,9 @@ check "a confirmed undo restores the key" on_terminal y undo 12
 check "which the log reports" netlab_wait 5 said 3 'POLICY_ACCESS_RESTORED.*revision 14.*10.9.0.1/32'
 check "as does the audit log" netlab_wait 5 said 3 'API_AUDIT.*restores access: deleted pre-shared key for 10.9.0.1/32'
 check "undoing that asks nothing" on_terminal n undo 14
-check "--yes skips the question" on_terminal n undo 15 --yes
+check "--yes does not restore it" fails on_terminal y undo 15 --yes
+check "and the refusal names the key" says 'deleted pre-shared key for 10.9.0.1/32'
+check "--readmit skips the question" on_terminal n undo 15 --readmit
 check "the key is deleted again" ctl undo 16
 check "the address becomes a branch with its own key" netlab_ksctl 3 branch add 10.9.0.1 --group G1 --secret-file "$NETLAB_DIR/psk"
 check "a rollback succeeds" ctl rollback 10
@@ -217,8 +219,8 @@ check "after a second preview, because another change came first" says 'previewi
 check "which is kept" netlab_wait 5 all_have tek.lifetime_s 6200
 check "the log reports the loss" netlab_wait 5 said 3 'POLICY_PROTECTION_LOST.*group G1'
 check "as does the audit log" netlab_wait 5 said 3 "API_AUDIT.*$stops"
-check "a script is not asked" ctl undo $((before + 2))
-check "but warned on stderr" grep -q 'Warning: group G1: protection is lost: ip 192.168.0.0/16 -> 192.169.0.0/16' "$NETLAB_DIR/err"
+check "a script needs no --yes, because the group never had a member" ctl undo $((before + 2))
+check "but is warned on stderr" grep -q 'Warning: group G1: protection is lost: ip 192.168.0.0/16 -> 192.169.0.0/16' "$NETLAB_DIR/err"
 check "--yes skips the question for a file" on_terminal n apply "$typo" --over $((before + 3)) --yes
 check "the typo is undone" ctl undo $((before + 4))
 undo_loses() {

@@ -91,7 +91,7 @@ printf '%s\n' identity,groups 10.1.13.2,G1 10.1.13.4,G1 > old.csv
 check "an import skips it" gives '.skipped == ["10.1.13.2"] and .count == 1' ctl json branch add --csv old.csv
 check "unless it readmits" gives '.skipped == null and .count == 1' ctl json branch add --csv old.csv --readmit --dry-run
 check "an older client is not told that it succeeded" \
-    gives '.status == 422' api POST /v1/branches -d '{"branches": [{"identity": "10.1.13.2", "credential": "enrolment", "groups": ["G1"]}]}'
+    gives '.status == 409' api POST /v1/branches -d '{"branches": [{"identity": "10.1.13.2", "credential": "enrolment", "groups": ["G1"]}]}'
 ctl enrol token G2 10.1.13.5 > /dev/null
 check "an enrolled router can be written back" netlab_wait 5 round_trip /v1/branches/10.1.13.5
 user=noc check "an operator cannot remove it" says 'requires crypto-officer' ctl branch remove 10.1.13.5
@@ -101,7 +101,10 @@ ctl branch remove 10.1.13.5 > /dev/null
 check "a token readmits it" says 'is readmitted' ctl enrol token G2 10.1.13.5
 check "as a branch of that group" gives '.groups == ["G2"] and .status.provisioned' api GET /v1/branches/10.1.13.5
 ctl branch remove 10.1.13.5 > /dev/null
-check "the first branch is readmitted with a given key" says 'is readmitted' ctl branch add 10.1.13.2 --group G1 --secret-file gm1.conf.psk
+check "a key that may be the old one does not readmit the first branch" says 'use ksctl branch add --readmit' \
+    ctl branch add 10.1.13.2 --group G1 --secret-file gm1.conf.psk --yes
+check "nor does a certificate" gives '.effects == ["removed branch 10.1.13.2"]' api PUT $branch -d '{"credential": "certificate", "groups": ["G1"]}'
+check "--readmit does" says 'is readmitted' ctl branch add 10.1.13.2 --group G1 --secret-file gm1.conf.psk --readmit
 netlab_start_gm 1
 check "and registers with that" netlab_wait 30 says 'State +: registered' ctl branch show 10.1.13.2
 check "the key is not part of the policy" gives '.psk | length == 13' api GET /v1/policy

@@ -75,11 +75,13 @@ withdrawal=$(revision)
 sed 's|"10.1.14.0/24", ||' template > ksd1.conf
 check "the file follows" reloads
 cp template ksd1.conf
-check "an old copy fails the reload" fails_with "revision $withdrawal withdrew.*set revision" reload
-check "and also ksctl policy apply" fails_with "revision $withdrawal withdrew" policy apply template
+check "an old copy fails the reload" fails_with 'member 10.1.14.0/24' reload
+check "and also ksctl policy apply" fails_with 'add --readmit' policy apply template --yes
+check "status names the remedy" reports config-rejected 'reload --readmit'
 check "so the site stays out" lists_site false
 echo "revision = $withdrawal;" >> ksd1.conf
-check "the printed remedy is accepted" reloads
+check "naming the revision is no consent, and neither is --yes" fails_with 'add --readmit' reload --yes
+check "the printed remedy is accepted" ctl reload --readmit
 check "and readmits the site" lists_site true
 
 # ---- Edits that overlap a CRL update ----

@@ -52,7 +52,7 @@ all_have() {
     netlab_wait 60 all_in_mode "$1" &&
         becomes 60 '.branches.healthy == 0 and any(.inactive[]; .cause == "rollout") and all(.problems[]; .cause != "cleartext" and .cause != "passive")'
 }
-edit_policy() { sed -i "$1" policy.conf && ks policy apply policy.conf > /dev/null; }
+edit_policy() { sed -i "$1" policy.conf && ks policy apply policy.conf "${@:2}" > /dev/null; }
 gets_lease() {
     netlab_start shop-relay shop dhcrelay -d -4 --no-pid -id lan0 -iu wan0 192.168.1.10
     netlab_in h5 busybox udhcpc -f -q -n -t 30 -T 1 -i br0 -s /bin/true 2> /dev/null && netlab_stop shop-relay
@@ -158,7 +158,7 @@ remote_is_excluded() { ! remote_decrypts "$SRANDOM"; }
 step_revoke() {
     local registrations all=("${probes[@]}") deadline=$((120 + REFNET_BRANCHES / 100)) # docs/security/model.md
     note_key
-    check "the ACL is edited" edit_policy 's|policy = (|& { action = "deny"; src = "0.0.0.0/0"; protocol = "tcp"; dst_port = 49; },|'
+    check "the ACL is edited" edit_policy 's|policy = (|& { action = "deny"; src = "0.0.0.0/0"; protocol = "tcp"; dst_port = 49; },|' --yes
     check "the branches change to the new ACL's key" key_changes 120
     check "the remote site decrypts" remote_decrypts before
     registrations=$(branches_say .registrations)

@@ -70,7 +70,7 @@ restarts4=$!
 due=$SECONDS
 for ((edit = 1; edit <= edits; edit++)); do
     write_policy "$edit"
-    kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"
+    netlab_ksctl 1 reload --yes > /dev/null
     check "edit $edit is what all key servers have" e2e_within 5 has_edit "$edit" 1 2 3
     due=$((due + period_s))
     netlab_wait $period_s is_due

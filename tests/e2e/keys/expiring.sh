@@ -14,7 +14,7 @@ start_router() { # N SERVER
 }
 renumber() { # SERVER
     netlab_in "ks$1" curl -fsS -o /dev/null --unix-socket "ks$1.data/ksd.sock" -X PATCH -H 'Content-Type: application/json' \
-        -d '{"identity": 4444}' http://localhost/v1/policy/groups/G1
+        -d '{"identity": 4444}' 'http://localhost/v1/policy/groups/G1?confirm=true'
 }
 wait_fails() { # SERVER ROUTER CAUSE
     netlab_ksctl "$1" json branch remove "$2" --wait > result.json

@@ -106,12 +106,12 @@ check "a GDOI member is refused" netlab_wait 10 e2e_log_at_least ksd2 'KS_GM_PRO
 sed -i 's/^ike = {/& ikev1 = false;/' "$NETLAB_DIR/ksd2.conf"
 kill -HUP "$(cat "$NETLAB_DIR/ksd2.pid")"
 check "a reload disables IKEv1" netlab_wait 20 e2e_log_at_least ksd2 'IKEv1 is disabled' 1
-check "the group returns to GDOI" change_group 1 '{"protocol": "gdoi", "require_ppk": false}'
+check "the group returns to GDOI" change_group 1 '{"protocol": "gdoi", "require_ppk": false}' '?readmit=true'
 check "so the server without IKEv1 is not ready" netlab_wait 10 eval 'netlab_ksctl 2 show readyz | grep ike.ikev1'
 check "and logs why" netlab_wait 10 e2e_log_at_least ksd2 'KS_SETTINGS_CONFLICT.*ike.ikev1' 1
 check "the servers hold the same state" netlab_wait 20 netlab_same 1 2 3
 
-check "the group allows G-IKEv2 again" change_group 1 '{"protocol": "both"}'
+check "the group allows G-IKEv2 again" change_group 1 '{"protocol": "both"}' '?readmit=true'
 netlab_stop gm2
 netlab_start_gm 2
 # shellcheck disable=SC2317 # It is called through check.

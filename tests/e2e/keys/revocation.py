@@ -116,8 +116,8 @@ def api(path, method="GET", body=None, at=2, expect=200):
     return answer
 
 
-def patch(**sections):
-    return api("/v1/policy", "PATCH", sections)
+def patch(query="", **sections):
+    return api(f"/v1/policy{query}", "PATCH", sections)
 
 
 # ---- the PKI ----
@@ -236,7 +236,7 @@ class Member:
         return secret
 
     def delete_psk(self):
-        patch(psk={self.address: None})  # The key for 10.1.0.0/16 still covers the address.
+        patch("?readmit=true", psk={self.address: None})  # The key for 10.1.0.0/16 still covers the address.
 
     def rotate_psk(self):
         self.replace_secret()

@@ -55,7 +55,7 @@ check "the printed settings select the same dialect" netlab_wait 15 same_dialect
 
 # what would part the members of the two
 sed -i 's|src = "192.168.0.0/16"|src = "10.0.0.0/8"|' "$NETLAB_DIR/ksd1.conf"
-kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"
+netlab_ksctl 1 reload --yes > /dev/null
 other_entries() { probe && told 'ACL differs from the local group'; }
 check "other entries are found" netlab_wait 15 other_entries
 

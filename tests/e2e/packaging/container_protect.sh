@@ -80,8 +80,9 @@ for edit in '0,/dst = "172/{//d}' '0,/{ src/s//{ protocol = "tcp"; src/' '0,/{ s
     check "it is printed in full" prints "permit ip 172.16.0.0 0.15.255.255 10.0.0.0 0.255.255.255"
     check "it differs from its prefixes" fails_with "differs from the ACL" check_acl 1 10.0.0.0/8 172.16.0.0/12
 done
-initial_policy 10.1.11.2 'mode = "receive-only"' > groups.conf
-require "the group is set to receive-only" apply
+initial_policy 10.1.11.2 > groups.conf
+require "the group gets the default ACL" apply
+require "and is set to receive-only" ksctl_at 1 policy mode receive-only --yes
 check "that is reported" prints "still sends cleartext"
 check "and the group is not said to encrypt" omits "G1 encrypts"
 

@@ -160,7 +160,7 @@ await check('a mode change and the deletion of a group require confirmation', as
     await apply('unencrypted');
 });
 await check('a return to the encrypt mode warns that cleartext is dropped', async () => {
-    assert.ok((await colleague('/v1/policy/groups/G1', 'PATCH', { mode: 'passive' })).ok);
+    assert.ok((await colleague('/v1/policy/groups/G1?confirm=true', 'PATCH', { mode: 'passive' })).ok);
     await page.goto(`${url}/#/`);
     await page.locator('[data-note=mode]', { hasText: 'cleartext is still accepted' }).waitFor();
     await page.locator('[data-note=rollout-step]', { hasText: 'next step: wait for branch' }).waitFor();
@@ -326,7 +326,7 @@ await check('a removal during an import stands', async () => {
     const route = await held;
     await colleague('/v1/branches/10.1.15.6', 'DELETE');
     await route.continue();
-    await sees('that branch has been removed');
+    await sees('10.1.15.6 has been removed');
     await press('Close');
     assert.equal((await colleague('/v1/branches/10.1.15.6')).status, 404);
 });

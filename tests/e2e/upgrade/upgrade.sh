@@ -31,7 +31,7 @@ upgrade() {
 
 patch_group() { # SERVER JSON [CURL_OPTION...]; the group is $group, or G1
     netlab_in "ks$1" curl -sS --unix-socket "$NETLAB_DIR/ks$1.data/ksd.sock" -X PATCH -H 'Content-Type: application/json' -H 'If-Match: *' \
-        -d "$2" "${@:3}" "http://localhost/v1/policy/groups/${group:-G1}"
+        -d "$2" "${@:3}" "http://localhost/v1/policy/groups/${group:-G1}${query:-}"
 }
 members_send_with_long_key() {
     local n
@@ -64,7 +64,8 @@ all_have_policy() { # REVISION GROUPS
 }
 # revise_and_roll_back AUTHOR OTHER: one build makes a revision, and the other one rolls it back.
 revise_and_roll_back() {
-    local revision groups
+    local revision groups query=''
+    [ "$1" = old ] || query='?readmit=true' # An earlier rollback has withdrawn the wider list.
     check "the servers agree" netlab_wait 15 netlab_same 1 2 3
     read -r revision groups < <(netlab_api 1 /v1/policy | jq -r '"\(.revision) \(.groups)"')
     check "the $1 build changes a lifetime and the member list" netlab_wait 10 \

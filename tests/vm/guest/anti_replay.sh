@@ -23,7 +23,7 @@ recent_drops=0 log_quiet_ms=0
 long() { [ "$QUORATE_LONG" = 1 ]; }
 show() { gm-agent -c "$lab/gm$1.conf" show crypto gdoi "${@:2}"; }
 ksctl_at() { netlab_in "ks$1" ksctl "${@:2}"; }
-edit_group() { sed -i "$1" "$lab/ksd1.conf" && kill -HUP "$(< "$lab/ksd1.pid")"; }
+edit_group() { sed -i "$1" "$lab/ksd1.conf" && ksctl_at 1 reload --yes; }
 # every INTERVAL_S DEADLINE_S COMMAND...: like netlab_wait, for commands that are too expensive to start that often.
 # It prints the output of the last attempt.
 every() {

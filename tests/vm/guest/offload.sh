@@ -56,7 +56,7 @@ sed -i 's|192.168.0.0/16|172.16.0.0/16|g' "$NETLAB_DIR/ksd1.conf"
 start_all 1 2
 check "the connection is still in cleartext" [ "$(seen wan gm1 'tcp port 7100' continues protected)" -gt 0 ]
 cp /tmp/wide.conf "$NETLAB_DIR/ksd1.conf"
-kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"
+netlab_in ks1 ksctl reload --yes
 netlab_wait 10 netlab_in ks1 ksctl rekey G1
 # The conversation continues meanwhile, between the routers' addresses.
 encrypts() { [ "$(seen wan gm1 'ip proto 50 and host 192.168.13.10' pings 1 2 1)" = 2 ]; }

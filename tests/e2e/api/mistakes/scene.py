@@ -36,7 +36,7 @@ class Scene:
 
     def set_policy(self, **patch: Any) -> Any:
         """Returns the response when every server has the change."""
-        response = eventually(30, lambda: self.server.api("/v1/policy", patch))
+        response = eventually(30, lambda: self.server.api("/v1/policy?confirm=true&readmit=true", patch))
         revision = response["revision"]
         for server in self.servers:
             eventually(30, lambda: require(server.api(f"/v1/policy/groups/{self.group}")["revision"] >= revision, "a server lags"), 0.1)

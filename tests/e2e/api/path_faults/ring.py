@@ -26,7 +26,7 @@ class Ring:
                 site.run(f"echo 'report_interval_s = {interval_s};' >> /etc/quorate/gm-agent.conf")
 
     def set_group(self, **settings):
-        eventually(SETUP_S, lambda: self.servers[0].api("/v1/policy", {"groups": {self.group: settings}}))
+        eventually(SETUP_S, lambda: self.servers[0].api("/v1/policy?confirm=true", {"groups": {self.group: settings}}))
 
     def start(self):
         for site in self.sites:
