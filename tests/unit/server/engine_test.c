@@ -166,6 +166,7 @@ static void groups_and_keys_that_left_the_file_are_removed(void **state)
     f.rig->config.group_count = 0;
     f.rig->config.psk_count = 1;
     core_configure(f.rig->core, &f.rig->config);
+    file_policy_set_consent(f.rig->core, (struct policy_consent){.confirm = true});
     rig_pass(f.rig, 2000);
     assert_int_equal(f.rig->state.group_count, 0);
     assert_int_equal(f.rig->state.psks.count, 1);

@@ -353,6 +353,7 @@ static void a_policy_that_cannot_be_handed_on_is_refused_first(void **state)
     p.source.identity = identity_from_number(3333);
     assert_ok(prefix_parse(&p.there->groups[0].selectors[0].src, "172.16.0.0/12"));
     core_configure(p.there->core, &p.there->config);
+    file_policy_set_consent(p.there->core, (struct policy_consent){.confirm = true});
     pass(&p, 3000);
     assert_ok(core_follow(p.here->core, "G1", on_answer, &p));
     pass(&p, 6000);
@@ -408,11 +409,13 @@ static void another_policy_there_is_not_taken(void **state)
     size_t known = rig_g1(p.here)->upstream.taken_count;
     assert_ok(prefix_parse(&p.there->groups[0].selectors[0].src, "172.16.0.0/12"));
     core_configure(p.there->core, &p.there->config);
+    file_policy_set_consent(p.there->core, (struct policy_consent){.confirm = true});
     pass(&p, 4000);
     assert_true(events_since(KS_UPSTREAM_REFUSED) > 0);
     assert_int_equal(rig_g1(p.here)->upstream.taken_count, known);
     assert_ok(prefix_parse(&p.there->groups[0].selectors[0].src, "192.168.0.0/16"));
     core_configure(p.there->core, &p.there->config);
+    file_policy_set_consent(p.there->core, (struct policy_consent){.confirm = true});
     pass(&p, 12000);
     both_sides_read_each_other(&p, 1000 * LIFE_S);
     pair_close(&p);

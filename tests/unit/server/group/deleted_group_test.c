@@ -415,6 +415,7 @@ static size_t request_renumbering(struct rig *rig, enum side_effect effect, bool
             (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 1, 14, 0), 24}};
     draft->document->psk_count -= effect == DELETES_UNUSED_KEY;
     draft->author.origin = POLICY_BY_REST;
+    draft->author.consent.confirm = true;
     draft->dry_run = dry_run;
     draft->done = count_findings;
     draft->context = &count;

@@ -288,7 +288,7 @@ static void a_loss_of_protection_needs_confirmation_once_the_group_has_a_member(
     } rows[] = {
         {"{'mode': 'passive'}", "group G1: members start to accept cleartext"},
         {"{'mode': 'receive-only'}", "group G1: stops being encrypted: ip 0.0.0.0/0"},
-        {"{'policy': [{'src': '0.0.0.0/1'}]}", "group G1: stops being encrypted: ip 128.0.0.0/1"},
+        {"{'policy': [{'src': '0.0.0.0/1'}]}", "except ip 0.0.0.0/1 -> 0.0.0.0/0"},
         {"{'policy': [{'action': 'deny', 'protocol': 'tcp'}, {'src': '0.0.0.0/0'}]}", "encrypted: tcp"},
         {"{'identity': 9}", "group G1: is deleted"},
         {"null", "group G1: is deleted"},

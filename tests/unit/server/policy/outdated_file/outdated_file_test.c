@@ -255,7 +255,8 @@ static enum property_result late_copy_readmits_nobody(struct server *server)
     bool is_accepted = server_load(server, RELOAD);
     if ((server->admitted & excluded) != 0)
         return VIOLATED;
-    server->rig->config.revision = revision(server->rig); /* This makes the same edit deliberate. */
+    server->rig->config.revision = revision(server->rig);
+    server->readmits = true; /* This makes the same edit deliberate. */
     return !is_accepted && server_load(server, RELOAD) ? HOLDS : VACUOUS;
 }
 
@@ -275,26 +276,28 @@ static struct history random_file_history(const struct theme *theme)
     return history;
 }
 
-static enum property_result no_file_was_rejected(struct server *server)
+static enum property_result only_a_readmission_is_missing(struct server *server)
 {
-    return server->rejected_file == NULL ? HOLDS : VIOLATED;
+    struct ksd_config *parsed = parse_file(server->file);
+    bool is_valid = parsed != NULL;
+    config_free(parsed);
+    if (!is_valid || server_load(server, RELOAD))
+        return VACUOUS;
+    server->readmits = true;
+    return server_load(server, RELOAD) ? HOLDS : VIOLATED;
 }
 
-static void a_file_may_reverse_its_own_withdrawals(void **state)
+static void a_file_reverses_its_own_withdrawals_only_with_readmit(void **state)
 {
     (void)state;
-    check_generated(no_file_was_rejected, random_file_history, 3);
-    /* An earlier change through the API, which kept these peers, does not make the withdrawal its own. */
+    check_generated(only_a_readmission_is_missing, random_file_history, 6);
     static const struct edit own[] = {MEMBER("10.1.14.2"), GROUP_SETTING("protocol", "\"gikev2\"")};
     for (size_t i = 0; i < ARRAY_LEN(own); i++)
-        check(no_file_was_rejected, (struct history){{{EDIT_FILE, MEMBER("10.1.14.2")},
-                                                      {.action = RELOAD},
-                                                      {EDIT_BY_API, MEMBER("10.1.14.0/24")},
-                                                      {.action = REVERT_BY_API},
-                                                      {EDIT_FILE, own[i]},
-                                                      {.action = RELOAD},
-                                                      {EDIT_FILE, own[i]},
-                                                      {.action = RELOAD}}});
+        assert_true(check(only_a_readmission_is_missing, (struct history){{{EDIT_FILE, MEMBER("10.1.14.2")},
+                                                                           {.action = RELOAD},
+                                                                           {EDIT_FILE, own[i]},
+                                                                           {.action = RELOAD},
+                                                                           {EDIT_FILE, own[i]}}}));
 }
 
 /* The file adds a new site with its own key, at an address that no key has ever covered. It joins G2, which
@@ -396,7 +399,7 @@ static void an_entry_next_to_a_withdrawn_one_is_accepted(void **state)
         {.withdrawn = MEMBER("2001:db8:1::/48"), .in_file = MEMBER("2001:db8:2::/48")},
         {.withdrawn = MEMBER("10.1.14.2"), .in_file = MEMBER("::/0")},
         {.withdrawn = MEMBER("10.1.14.2"), .in_file = G2_MEMBER("10.1.14.2")},
-        {.withdrawn = MEMBER("10.1.14.2"), .in_file = GROUP_SETTING("mode", "\"passive\"")},
+        {.withdrawn = MEMBER("10.1.14.2"), .in_file = GROUP_SETTING("legacy", "true")},
         {.withdrawn = ANCHOR("company", "root"), .in_file = ANCHOR("partner", "other")},
         {MEMBER("10.0.0.0/8"), KEY("10.1.14.0/24", SECRET_B), KEY("10.1.15.0/24", SECRET_B)},
         {KEY_NAME("10.1.0.0/16", "*.example.net"), MEMBER("*.east.example.net"), MEMBER("b.example.net")},
@@ -428,7 +431,7 @@ int main(void)
         cmocka_unit_test_setup(no_accepted_file_readmits_a_withdrawn_peer, seeded_setup),
         cmocka_unit_test_setup(a_withdrawn_peer_can_be_readmitted_deliberately, seeded_setup),
         cmocka_unit_test_setup(a_file_that_arrives_after_a_restart_readmits_nobody, seeded_setup),
-        cmocka_unit_test_setup(a_file_may_reverse_its_own_withdrawals, seeded_setup),
+        cmocka_unit_test_setup(a_file_reverses_its_own_withdrawals_only_with_readmit, seeded_setup),
         cmocka_unit_test_setup(an_edit_that_concerns_no_withdrawn_peer_is_accepted, seeded_setup),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
