@@ -149,7 +149,7 @@ check "gm-agent accepts every released form" generated released gm-agent "$dir/g
 check "gm-agent accepts its options in any order" generated orders gm-agent "$dir/gm1.sock"
 # The forms were recorded with one group, and some omit its name.
 ksctl branch remove 10.1.30.2 > /dev/null
-check "the second group is removed" says 'G2 removed' policy rollback "$with_one_group" --yes
+check "the second group is removed" says 'G2 removed' policy rollback "$with_one_group" --yes --readmit
 check "ksctl accepts every released form" generated released ksctl "$socket"
 check "the second group is added again" says 'G2 added' policy rollback $((with_one_group + 1)) --readmit
 check "ksctl accepts its options in any order" generated orders ksctl "$socket"

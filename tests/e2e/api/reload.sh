@@ -77,7 +77,7 @@ check "the file follows" reloads
 cp template ksd1.conf
 check "an old copy fails the reload" fails_with 'member 10.1.14.0/24' reload
 check "and also ksctl policy apply" fails_with 'add --readmit' policy apply template --yes
-check "status names the remedy" reports config-rejected 'reload --readmit'
+check "status names the cause" reports config-rejected 'restore access'
 check "so the site stays out" lists_site false
 echo "revision = $withdrawal;" >> ksd1.conf
 check "naming the revision is no consent, and neither is --yes" fails_with 'add --readmit' reload --yes

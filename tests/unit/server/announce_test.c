@@ -239,6 +239,7 @@ static void while_policies_differ_each_has_its_keys(void **state)
     }
     p->here->groups[0].selectors[0].dst.addr.bytes[1] ^= 1; /* now the operator makes them equal */
     core_configure(p->here->core, &p->here->config);
+    file_policy_set_consent(p->here->core, (struct policy_consent){.confirm = true});
     pass(p, 3000 * LIFE_S);
     assert_int_equal(rig_g1(p->here)->upstream.leader, LEADER_ANNOUNCED);
     both_sides_read_each_other(p, 1000 * LIFE_S);
