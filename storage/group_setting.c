@@ -167,5 +167,7 @@ uint32_t setting_level(const struct group_setting *s, const struct group_config 
         return 1;
     if (s->offset == offsetof(struct group_config, reserve_s))
         return RESERVE_LEVEL;
+    if (s->offset == offsetof(struct group_config, enrolled_only))
+        return BOUND_KEYS_LEVEL;
     return level < s->level ? s->level : level;
 }

@@ -15,11 +15,18 @@ bool enrolled_branch_from_key(const struct psk_record *key, struct branch_record
     return true;
 }
 
-bool enrolled_branch_add_group(struct branch_record *branch, const struct group_record *group)
+static bool may_join(const struct psk_record *key, uint32_t group_id)
 {
-    struct addr addr;
-    if (branch->group_count == GROUP_MAX || identity_addr(&branch->identity, &addr) != E_OK ||
-        ks_group_list_allows(&group->config, &branch->identity, NULL, &addr) != E_OK)
+    if (key->psk.len == 0)
+        return key->enrolment.group_id == group_id;
+    return key->binding.count == 0 || key_binding_has(&key->binding, group_id);
+}
+
+bool enrolled_branch_add_group(struct branch_record *branch, const struct psk_record *key,
+                               const struct group_record *group)
+{
+    if (branch->group_count == GROUP_MAX || !may_join(key, group->id) ||
+        ks_group_list_allows(&group->config, &branch->identity, NULL, &key->peer.addr) != E_OK)
         return false;
     size_t at = branch->group_count++;
     for (; at > 0 && branch->groups[at - 1] > group->id; at--)

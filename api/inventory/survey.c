@@ -1,4 +1,5 @@
 /* survey.c - runs the steps of a survey, and adds the provisioned and enrolled routers. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "api/inventory/lookup.h"
@@ -26,6 +27,26 @@ static void add_second_credential(struct survey *s, const struct psk_record *key
                           CAUSE_SECOND_CREDENTIAL, reason);
 }
 
+/* Reports the groups that a key got at the upgrade although its token named another, until an operator decides. */
+static void add_unconfirmed_groups(struct survey *s, const struct psk_record *key)
+{
+    const struct identity identity = identity_from_addr(&key->peer.addr);
+    if (lookup_branch(s->txn, &identity, &(struct branch_record){}))
+        return;
+    for (size_t i = 0; i < s->group_count; i++) {
+        const uint32_t id = s->groups[i]->record.id;
+        char reason[sizeof("its key has joined group , but its token was for another group") + GROUP_NAME_MAX];
+        if (id == key->binding.token_group || !key_binding_has(&key->binding, id) ||
+            lookup_barred(s->txn, id, &identity))
+            continue;
+        snprintf(reason, sizeof(reason), "its key has joined group %s, but its token was for another group",
+                 s->groups[i]->record.config.name);
+        health_add_credential(s->health, HEALTH_NO_GROUP, &(struct health_subject){.address = key->peer.addr},
+                              CAUSE_UNCONFIRMED_GROUP, reason);
+        return;
+    }
+}
+
 /* Most keys belong to routers that are listed already, and need not be decoded. */
 static err_t add_enrolled(struct survey *s, const struct identity *only)
 {
@@ -40,6 +61,8 @@ static err_t add_enrolled(struct survey *s, const struct identity *only)
            (only == NULL || addr_equal(&first.addr, &peer.addr))) {
         if (psk_row_is_second(rows.value) && ks_rows_check(&rows, psk_record_decode(&psk, rows.value)))
             add_second_credential(s, &psk);
+        if (psk_row_has_token_group(rows.value) && ks_rows_check(&rows, psk_record_decode(&psk, rows.value)))
+            add_unconfirmed_groups(s, &psk);
         if (router_set_find_address(&s->routers, &peer.addr) != NULL ||
             !ks_rows_check(&rows, psk_record_decode(&psk, rows.value)) || !psk.enrolment.is_set)
             continue;

@@ -2,6 +2,7 @@
 
 #include "cluster/access/bars.h"
 #include "cluster/access/certificate.h"
+#include "cluster/access/key_binding.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
 #include "storage/record_part.h"
@@ -103,13 +104,28 @@ static enum denial check_member_list(const struct group_config *config, const st
     return err == E_OK ? DENIAL_NONE : err == E_BAD_ID || by_name ? DENIAL_IDENTITY : DENIAL_ADDRESS;
 }
 
+static enum denial check_enrolment(const struct access_view *view, const struct ks_claim *claim)
+{
+    const struct ks_psk *key = key_binding_find(view->state, claim);
+    if (key != NULL && key->record.binding.count > 0)
+        return key_binding_has(&key->record.binding, view->group->record.id) ? DENIAL_NONE : DENIAL_OTHER_GROUP;
+    /* A holder whose enrolled key was replaced or deleted is left to check_credential. */
+    const bool had_own_key = claim->key.known && claim->key.bits == 8 * addr_len(claim->peer);
+    const struct psk_record *own = had_own_key ? ks_psk_for_peer(view->state, claim->peer) : NULL;
+    const bool was_enrolled = had_own_key && (own == NULL || own->enrolment.is_set);
+    return view->config->enrolled_only && !was_enrolled ? DENIAL_NOT_ENROLLED : DENIAL_NONE;
+}
+
 static enum denial check_authorization(const struct access_view *view, const struct ks_claim *claim,
                                        enum access_check check)
 {
     enum denial denial =
         check == ACCESS_ENROL ? DENIAL_NONE : access_check_protocol(view->config, claim->protocol);
-    if (denial == DENIAL_NONE && !check_branches(view, claim, check, &denial))
+    if (denial == DENIAL_NONE && !check_branches(view, claim, check, &denial)) {
         denial = check_member_list(view->config, claim);
+        if (denial == DENIAL_NONE && check != ACCESS_ENROL)
+            denial = check_enrolment(view, claim);
+    }
     return denial != DENIAL_NONE ? denial : check_source(claim->identity, claim->peer);
 }
 
@@ -118,6 +134,7 @@ bool access_may_narrow(const struct group_config *from, const struct group_confi
     size_t kept = 0;
     if (from->branches_only != to->branches_only || from->router_certificates != to->router_certificates ||
         from->protocol != to->protocol || from->require_ppk != to->require_ppk ||
+        from->enrolled_only != to->enrolled_only ||
         (from->rule_count == 0 && to->rule_count != 0))
         return true;
     for (size_t i = 0; i < to->rule_count && kept < from->rule_count; i++)
@@ -128,6 +145,7 @@ bool access_may_narrow(const struct group_config *from, const struct group_confi
 bool access_only_grants(const struct group_config *from, const struct group_config *to)
 {
     if (to->router_certificates < from->router_certificates || to->require_ppk > from->require_ppk ||
+        to->enrolled_only > from->enrolled_only ||
         (to->protocol != from->protocol && to->protocol != GROUP_PROTOCOL_BOTH))
         return false;
     if (to->rule_count == 0 && !to->branches_only)

@@ -14,9 +14,9 @@
  * another cluster has announced (server/announce). A trust anchor's facts are the values parsed from its
  * certificate and CRLs. The module performs no I/O. Each file calls only those listed before it:
  *
- *   inputs        anchor_facts, certificate, bar_table, bars
+ *   inputs        anchor_facts, certificate, bar_table, bars, affected, key_binding
  *   decision      access, second_credential
- *   enforcement   affected, revoke; for log entries below level 4, conversion/level3_evict and level3_policy
+ *   enforcement   revoke; for log entries below level 4, conversion/level3_evict and level3_policy
  *   exclusions    bar_edit, removals, bar_lineage; for log entries of level 3, conversion/level3_branch */
 #ifndef CLUSTER_ACCESS_ACCESS_H
 #define CLUSTER_ACCESS_ACCESS_H

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/access/bar_edit.h"
+#include "cluster/access/key_binding.h"
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
 
@@ -306,6 +307,8 @@ err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t
                 continue;
             inherits = true;
             l->is_copy |= !l->exists && ks_state_group(a->state, l->sources[i]) != NULL;
+            if (!l->exists && ks_state_group(a->state, l->sources[i]) == NULL)
+                key_binding_inherit(a, l->sources[i], group->record.id);
             revoke_report(a, group, &(struct revoke_scope){.everyone = true, .no_withdrawal = true});
         }
     }

@@ -37,6 +37,18 @@ err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c)
     return readmits ? branch_change_readmit(a, &branch, c->enrolment.group_id) : E_OK;
 }
 
+/* The new key belongs to the token's group alone, so the address loses the other groups of the key that it replaces. */
+static void bind_key(struct ks_apply *a, struct psk_record *key)
+{
+    const uint32_t group_id = key->enrolment.group_id;
+    const struct identity identity = identity_from_addr(&key->peer.addr);
+    const bool is_branch = ks_branch_find(a->state, &identity, &(struct branch_record){});
+    for (size_t i = 0; i < key->binding.count && !is_branch; i++)
+        if (key->binding.groups[i] != group_id && ks_state_group(a->state, key->binding.groups[i]) != NULL)
+            revoke_report(a, ks_state_mutable_group(a->state, key->binding.groups[i]), &(struct revoke_scope){});
+    key->binding = (struct key_binding){.count = 1, .groups = {group_id}};
+}
+
 err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)
 {
     struct ks_psk *psk = ks_psk_find(a->state, &c->peer);
@@ -53,6 +65,8 @@ err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)
     revoke_report_key(a, psk, &enrolled);
     psk->record.psk = c->psk;
     psk->record.is_second = false;
+    if (a->state->level >= BOUND_KEYS_LEVEL)
+        bind_key(a, &psk->record);
     token->used = true;
     memcpy(token->used_by, c->request_mac, ENROL_MAC_LEN);
     a->result->changed = true;

@@ -62,6 +62,7 @@ bool policy_grants_lifts_restriction(enum grant_kind kind, const struct group_co
         [GRANT_UNLISTED] = from->rule_count != 0 && admits_everyone(to),
         [GRANT_NON_BRANCHES] = from->branches_only && !to->branches_only,
         [GRANT_ROUTER_CERTIFICATES] = !from->router_certificates && to->router_certificates,
+        [GRANT_NON_ENROLLED] = from->enrolled_only && !to->enrolled_only,
         [GRANT_WITHOUT_PPK] = from->require_ppk && !to->require_ppk,
         [GRANT_GDOI] = from->protocol == GROUP_PROTOCOL_GIKEV2 && to->protocol != from->protocol,
         [GRANT_GIKEV2] = from->protocol == GROUP_PROTOCOL_GDOI && to->protocol != from->protocol,

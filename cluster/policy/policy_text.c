@@ -168,6 +168,7 @@ void policy_text_grant(const struct policy_grant *grant, char out[POLICY_TEXT_MA
         [GRANT_UNLISTED] = "every authenticated peer (member list removed)",
         [GRANT_NON_BRANCHES] = "peers that are not branches (branches_only off)",
         [GRANT_ROUTER_CERTIFICATES] = "router certificates (router_certificates on)",
+        [GRANT_NON_ENROLLED] = "peers that were not enrolled for it (enrolled_only off)",
         [GRANT_WITHOUT_PPK] = "members without a PPK (require_ppk off)",
         [GRANT_GDOI] = "GDOI members (protocol)",
         [GRANT_GIKEV2] = "G-IKEv2 members (protocol)",

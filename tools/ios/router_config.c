@@ -94,6 +94,8 @@ static void put_warnings(FILE *out, const struct group_config *group, const stru
         authorized |= group->rules[i].is_prefix && prefix_has(&group->rules[i].prefix, &router->address);
     if (!authorized)
         fputs("! Warning: the group's \"members\" list does not include this address.\n", out);
+    if (group->enrolled_only)
+        fputs("! Warning: the group sets enrolled_only, so this router needs ksctl branch add.\n", out);
     if (group->ack != KEK_ACK_NONE)
         fputs(
             "! Warning: older IOS releases do not send RFC 8263 acknowledgements; set kek.ack = \"none\".\n",
