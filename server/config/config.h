@@ -131,6 +131,7 @@ struct ksd_config {
     struct x509_own *own;               /* towards members; NULL: none */
     struct group_config *groups;
     size_t group_count;
+    bool omits_timers[GROUP_MAX];      /* of each of them; see policy_load_timers */
     struct upstream_source *upstreams; /* of each of them; server_count 0: none */
     struct coop_config
         *coops; /* likewise; priority 0: the file says nothing of it, peer_count 0: there are none */

@@ -51,6 +51,17 @@ static err_t check_twins(const struct conf_node *node, const struct ksd_config *
     return E_OK;
 }
 
+/* Third-party routers need the short timers of the schema, and a group that sets one timer has chosen all three. */
+static bool omits_timers(const struct conf_node *node, const struct group_config *group)
+{
+    const struct conf_node *tek = conf_at(node, "tek");
+    const bool has_own = group->short_lifetimes || conf_has(conf_at(node, "kek"), "lifetime_s") ||
+                         conf_has(tek, "lifetime_s") || conf_has(tek, "reserve_s");
+    const bool serves_routers = group->profile == GROUP_PROFILE_ROUTERS || group->legacy ||
+                                conf_has(node, "upstream") || conf_has(node, "coop");
+    return !has_own && !serves_routers;
+}
+
 static err_t read_groups(const struct conf_node *root, struct ksd_config *config, struct conf_error *error)
 {
     const struct conf_node *list = NULL;
@@ -69,6 +80,7 @@ static err_t read_groups(const struct conf_node *root, struct ksd_config *config
         const struct conf_node *node = conf_item(list, config->group_count);
         struct group_config *group = &config->groups[config->group_count];
         err = config_group_read(node, config->sign_alg, group, &config->notes, error);
+        config->omits_timers[config->group_count] = omits_timers(node, group);
         if (err == E_OK)
             err = config_upstream_read(node, group, &config->upstreams[config->group_count], error);
         if (err == E_OK)

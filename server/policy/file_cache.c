@@ -16,10 +16,23 @@ static bool is_cacheable(const struct ksd_config *config)
     return true;
 }
 
-/* A new CRL is not an edit of the file, but a new crl_replaces value is. */
-static err_t make_digests(struct file_cache *cache, const struct policy_maker *maker,
-                          const struct policy *document)
+/* Omitted timers follow the cluster, which is not an edit of the file, but writing them out is. They therefore count
+ * as 0 until policy_load_timers sets them. While a server may be downgraded, its digest must stay the same. */
+static bool clear_omitted_timers(const struct core *core, struct policy *document)
 {
+    bool any = false;
+    for (size_t i = 0; i < document->group_count && core_state(core)->level >= BOUND_KEYS_LEVEL; i++) {
+        if (core->config->omits_timers[i])
+            document->groups[i].tek_lifetime_s = 0;
+        any |= core->config->omits_timers[i];
+    }
+    return any;
+}
+
+/* A new CRL is not an edit of the file, but a new crl_replaces value is. */
+static err_t make_digests(struct file_cache *cache, struct core *core, struct policy *document)
+{
+    const struct policy_maker maker = policy_load_maker(core);
     struct anchor_record anchors[ANCHOR_MAX];
     struct policy edits = *document;
     bool has_crls = false;
@@ -29,14 +42,20 @@ static err_t make_digests(struct file_cache *cache, const struct policy_maker *m
         has_crls |= anchors[i].crl.len > 0;
         anchors[i].crl = bytes_of_text(anchors[i].crl_replaces);
     }
-    err_t err = policy_make_digest(maker, &edits, cache->digest);
+    err_t err = policy_make_digest(&maker, &edits, cache->digest);
+    memcpy(cache->digest_at_level7, cache->digest, POLICY_MAC_LEN);
     memcpy(cache->digest_with_crls, cache->digest, POLICY_MAC_LEN);
-    return err == E_OK && has_crls ? policy_make_digest(maker, document, cache->digest_with_crls) : err;
+    if (err == E_OK && has_crls)
+        err = policy_make_digest(&maker, document, cache->digest_with_crls);
+    if (err == E_OK && clear_omitted_timers(core, document))
+        err = policy_make_digest(&maker, &edits, cache->digest);
+    return err;
 }
 
 bool file_cache_has_digest(const struct file_cache *cache, const uint8_t digest[POLICY_MAC_LEN])
 {
     return memcmp(cache->digest, digest, POLICY_MAC_LEN) == 0 ||
+           memcmp(cache->digest_at_level7, digest, POLICY_MAC_LEN) == 0 ||
            memcmp(cache->digest_with_crls, digest, POLICY_MAC_LEN) == 0;
 }
 
@@ -61,7 +80,7 @@ bool file_cache_prepare(struct file_cache *cache, struct core *core)
     cache->is_partial = cache->document == NULL || cache->document->psk_count < core->config->psk_count;
     err_t err = cache->is_partial
                     ? policy_load_config(core, core->config, KEYS_PER_TURN, &cache->document, why)
-                    : make_digests(cache, &maker, cache->document);
+                    : make_digests(cache, core, cache->document);
     if (err != E_OK)
         file_cache_clear(cache);
     return err == E_OK;
@@ -76,10 +95,13 @@ err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy
     cache->key_version = maker.wrap->version;
     *out = cache->document;
     cache->document = NULL;
-    if (*out != NULL)
-        return E_OK;
-    err_t err = policy_load_config(core, core->config, SIZE_MAX, out, why);
-    return err == E_OK ? make_digests(cache, &maker, *out) : err;
+    const bool is_cached = *out != NULL;
+    err_t err = is_cached ? E_OK : policy_load_config(core, core->config, SIZE_MAX, out, why);
+    if (err == E_OK && !is_cached)
+        err = make_digests(cache, core, *out);
+    if (err == E_OK)
+        policy_load_timers(maker.state, core->config, *out);
+    return err;
 }
 
 void file_cache_return(struct file_cache *cache, struct policy_draft *draft)

@@ -11,6 +11,7 @@ struct file_cache {
     bool is_partial;                          /* The document still lacks keys or its digest. */
     uint32_t key_version;                     /* of the data key that encrypts the document's secrets */
     uint8_t digest_with_crls[POLICY_MAC_LEN]; /* as releases up to 0.4.0 recorded it */
+    uint8_t digest_at_level7[POLICY_MAC_LEN]; /* with the schema's timers in place of omitted ones */
 };
 
 void file_cache_clear(struct file_cache *cache);

@@ -14,5 +14,8 @@ err_t policy_load_revision(struct core *core, uint64_t revision, struct policy *
  * otherwise as policy_make. why explains any error. The caller frees *out, also after an error. */
 err_t policy_load_config(struct core *core, const struct ksd_config *config, size_t key_limit,
                          struct policy **out, char why[POLICY_TEXT_MAX]);
+/* Completes a document that policy_load_config has built. A group that omits its timers keeps those that the cluster
+ * has for it, and a new one gets a reserve of 12 hours. Can be repeated after the cluster has changed. */
+void policy_load_timers(const struct ks_state *state, const struct ksd_config *config, struct policy *document);
 
 #endif

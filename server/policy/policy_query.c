@@ -85,8 +85,10 @@ void policy_query_diff(struct core *core, const struct policy_input *input, stru
     if (err == E_OK)
         err = input->to_file ? policy_load_config(core, core->config, SIZE_MAX, &to, why)
                              : policy_load_revision(core, input->to_revision, &to);
-    if (err == E_OK && input->to_file)
+    if (err == E_OK && input->to_file) {
+        policy_load_timers(core_state(core), core->config, to);
         file_modes_raise(to, from, NULL);
+    }
     if (err == E_OK)
         err = (input->to_file ? policy_crl_merge_compare : policy_text_compare)(from, to, SIZE_MAX, &changes);
     if (err == E_OK)
