@@ -6,10 +6,12 @@ ksctl_at() { docker exec "quorate-ks$1" ksctl "${@:2}"; }
 has_volume() { docker volume inspect "quorate_ks$1" > /dev/null 2>&1; }
 
 # These use the image that "up" is about to start, and otherwise the saved one.
-image_jq() {
-    docker run --rm -i --read-only --network none --cap-drop ALL --log-driver none --no-healthcheck --entrypoint jq \
-        "${image:-$(setting QUORATE_IMAGE)}" "$@"
+image_run() { # PROGRAM ARGUMENT...
+    docker run --rm -i --read-only --network none --cap-drop ALL --log-driver none --no-healthcheck --entrypoint "$1" \
+        "${image:-$(setting QUORATE_IMAGE)}" "${@:2}"
 }
+image_jq() { image_run jq "$@"; }
+image_ksctl() { image_run ksctl "$@" < /dev/null; }
 image_has_jq() { image_jq --version < /dev/null > /dev/null 2>&1; }
 
 # A temporary container is slower, but a server that is still to be upgraded may lack jq.

@@ -33,7 +33,6 @@ read_up_options() {
     [ -z "$restore" ] || [ -s "$dir/backup.key" ] || die "copy the key of the backup to $dir/backup.key first"
     [[ ${#protect[@]} = 0 || -z $policy$restore ]] || die "--protect cannot be combined with --policy or --restore, which have their own ACL"
     [[ -z $network || -z $policy$restore ]] || die "--network cannot be combined with --policy or --restore, whose groups have their own mode"
-    check_prefixes "${protect[@]}"
     # A host with a ready-made image may be unable to build, and a joining host would only repeat the first host's work.
     [ "$image" = $LOCAL_IMAGE ] || with_package=''
     [[ -z ${QUORATE_BOOTSTRAP_SECRET:-}${QUORATE_JOIN_TOKEN:-} || ${#branches[@]} != 0 ]] || with_package=''
@@ -43,20 +42,19 @@ read_up_options() {
 initial_network() { if [ -e "$dir/ca.pem" ]; then echo "$network"; else setting QUORATE_NETWORK; fi; }
 original_network() { [ ! -e "$dir/ca.pem" ] || setting QUORATE_NETWORK; }
 
-# The initial policy never overwrites one that the cluster already has. No copy is kept, because applying it after the
-# rollout would turn encryption off.
+# The initial policy never overwrites one that the cluster already has.
 seed_policy() { # N
-    local groups prefixes mode=()
-    read -ra prefixes <<< "$(setting QUORATE_PROTECT | tr , ' ')"
+    local groups prefixes mode=encrypt
+    prefixes=$(setting QUORATE_PROTECT)
     groups=$(query "$1" '.[].group.name' show groups) || return 1
     if [ -n "$groups" ]; then
         [ -z "$policy" ] || echo "The cluster already has a policy. To change it, run: $0 ksctl policy apply FILE"
     elif [ -n "$policy" ]; then
         (cd "$(dirname "$policy")" && run_ksctl policy apply "./$(basename "$policy")" < /dev/null)
     else
-        [ "$(initial_network)" != live ] || mode=('mode = "receive-only"')
-        initial_policy "$(resolve "$(setting KS1_ADVERTISE)")" "${mode[@]}" | with_acl "${prefixes[@]:-$DEFAULT_PREFIX}" > "$dir/initial-policy.conf"
-        (cd "$dir" && trap 'rm initial-policy.conf' EXIT && run_ksctl policy apply initial-policy.conf < /dev/null > /dev/null)
+        [ "$(initial_network)" != live ] || mode=receive-only
+        run_ksctl group add G1 --protect "${prefixes:-$DEFAULT_PREFIX}" --mode $mode --identity 3333 \
+            --address "$(resolve "$(setting KS1_ADVERTISE)")" < /dev/null > /dev/null
     fi
 }
 
@@ -103,13 +101,14 @@ up() {
     read_up_options "$@"
     if [ -e "$dir/.env" ]; then
         check_upgrade
-        # The checks of a running cluster need an image with jq. If there is one, they need not wait for the build.
-        { docker image inspect "$image" > /dev/null 2>&1 && image_has_jq; } || prepare_image
+        # The checks of a running cluster need jq and "ksctl group acl". If the image has both, they need not wait for the build.
+        { docker image inspect "$image" && image_has_jq && protected_pairs "$DEFAULT_PREFIX"; } > /dev/null 2>&1 || prepare_image
         learn_hosts
     fi
     settings=$(plan_settings)
     plan_policy
     [ -n "$memlock" ] || prepare_image
+    [ ${#protect[@]} = 0 ] || protected_pairs "${protect[@]}" > /dev/null || exit 1
 
     mkdir -p "$dir"
     install -d -m 0755 "$dir/timers"

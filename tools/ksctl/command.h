@@ -70,6 +70,14 @@ enum exit_code command_send(struct ksctl *k, json_t *body, json_t **out);
 /* Likewise, with the body in the command's row, if it has one. */
 enum exit_code command_send_fixed(struct ksctl *k, json_t **out);
 
+/* command_group.c */
+extern const struct command group_commands[];
+
+/* command_policy.c */
+/* Patches the policy as the policy commands do, unless it has changed since that revision. */
+enum exit_code policy_send_patch(struct ksctl *k, const json_t *body, json_int_t revision, json_t **out);
+void policy_print_outcome(struct ksctl *k, const json_t *response);
+
 /* arguments.c */
 /* Returns the last value of an option, or NULL if it was not given. */
 char *option_of(const struct ksctl *k, const char *name);

@@ -130,7 +130,8 @@ const struct command *command_at(size_t index)
         gdoi_commands,    status_commands,  tech_commands,   server_commands,
         keys_commands,    branch_commands,  member_commands, accept_commands,
         cluster_commands, policy_commands,  access_commands, upstream_commands,
-        trace_commands,   explain_commands, path_commands,   follow_commands};
+        trace_commands,   explain_commands, path_commands,   follow_commands,
+        group_commands};
     for (size_t i = 0; i < ARRAY_LEN(tables); i++)
         for (const struct command *command = tables[i]; command->words != NULL; command++)
             if (index-- == 0)
@@ -163,6 +164,7 @@ static const char overview[] =
     "Monitor       status, show    Show health, groups, members, keys and logs\n"
     "Troubleshoot  explain, path, debug, undebug  Diagnose a router or a path\n"
     "Policy        policy          Show, apply, compare or roll back the policy\n"
+    "              group           Add a group\n"
     "Routers       branch          List, show, add or remove (revoke) routers\n"
     "              enrol, members  Enrol a router with 'enrol command'; manage bars\n"
     "Keys          rekey, clear    Send new keys, or make all members re-register\n"
@@ -201,6 +203,7 @@ static const struct command_pair aliases[] = {
     {"members list", "show crypto gdoi ks members summary"},
     {"members show", "show crypto gdoi ks members"},
     {"groups list", "show groups"},
+    {"group list", "show groups"},
     {"operations list", "show operations"},
     {"cluster show", "cluster status"},
     {"upstream show", "show upstream"},
@@ -220,6 +223,7 @@ static const char glossary[] = "branch  Add, list, show or remove routers\n"
                                "clear  Make all members re-register\n"
                                "cluster  Manage the key servers\n"
                                "enrol  Enrol routers\n"
+                               "group  Manage groups\n"
                                "members  Bar or admit members\n"
                                "pki  Certificates and trusted CAs\n"
                                "policy  Show or change the policy\n"
@@ -237,6 +241,7 @@ static const char glossary[] = "branch  Add, list, show or remove routers\n"
                                "MODE  One of receive-only, passive and encrypt\n"
                                "DURATION  From 3m to 7d, such as 12h\n"
                                "TIME  Such as 2026-12-24T18:00:00Z\n"
+                               "PREFIX  Network, such as 10.0.0.0/8\n"
                                "DAYS  Number of days\n"
                                "MIB  Size limit in MiB\n"
                                "--accept  Codes of the decisions to accept\n"
