@@ -49,6 +49,21 @@ static void bind_key(struct ks_apply *a, struct psk_record *key)
     key->binding = (struct key_binding){.count = 1, .groups = {group_id}};
 }
 
+/* The new key may be on a replacement router, so it does not inherit the old key's router. */
+static void link_key(struct ks_apply *a, struct psk_record *key, const struct addr *address)
+{
+    const struct prefix host = {*address, (uint8_t)(8 * addr_len(address))};
+    struct ks_psk *sibling = address->family != 0 ? ks_psk_find(a->state, &host) : NULL;
+    key->router_id = 0;
+    if (sibling == NULL || sibling->record.binding.count == 0)
+        return;
+    struct reader random = reader_over(BYTES_OF(key->enrolment.id));
+    if (sibling->record.router_id == 0)
+        sibling->record.router_id = read_u64(&random) | 1;
+    key->router_id = sibling->record.router_id;
+    ks_write_psk(a, sibling);
+}
+
 err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)
 {
     struct ks_psk *psk = ks_psk_find(a->state, &c->peer);
@@ -65,8 +80,10 @@ err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)
     revoke_report_key(a, psk, &enrolled);
     psk->record.psk = c->psk;
     psk->record.is_second = false;
-    if (a->state->level >= BOUND_KEYS_LEVEL)
+    if (a->state->level >= BOUND_KEYS_LEVEL) {
         bind_key(a, &psk->record);
+        link_key(a, &psk->record, &c->sibling);
+    }
     token->used = true;
     memcpy(token->used_by, c->request_mac, ENROL_MAC_LEN);
     a->result->changed = true;

@@ -115,6 +115,7 @@ struct cmd_enrol_used {
     uint8_t token_id[ENROL_ID_LEN];
     uint8_t request_mac[ENROL_MAC_LEN]; /* A repeated request succeeds; another one is E_REPLAY. */
     struct wrapped psk;
+    struct addr sibling; /* an enrolled address whose key the router has too; family 0: none */
 };
 
 #endif

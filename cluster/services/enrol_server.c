@@ -168,6 +168,20 @@ static void on_token_consumed(void *context, const struct apply_result *result)
     secret_close(&key);
 }
 
+/* A proof may fail without any attack, because the other instance may have been removed. */
+static bool has_sibling_key(const struct cluster *c, const struct enrol_request *request)
+{
+    const struct psk_record *row = ks_psk_enrolled(&c->state, &request->sibling.address);
+    struct secret psk = {};
+    uint8_t proof[ENROL_MAC_LEN];
+    const bool is_proven = row != NULL && row->psk.len != 0 &&
+                           ks_psk_open(&c->state, c->data_key, row, &psk) == E_OK &&
+                           enrol_sibling_prove(&psk, request->token_id, proof) == E_OK &&
+                           secret_equal(BYTES_OF(proof), BYTES_OF(request->sibling.proof));
+    secret_close(&psk);
+    return is_proven;
+}
+
 /* Generates the member's key. Of concurrent requests with one token, only the first to commit succeeds. */
 static err_t consume_token(struct join_call *call, const struct psk_record *row)
 {
@@ -178,6 +192,8 @@ static err_t consume_token(struct join_call *call, const struct psk_record *row)
     uint8_t raw[ENROL_PSK_LEN / 2];
     char text[ENROL_PSK_LEN + 1];
     used->peer = row->peer;
+    if (call->enrol.sibling.address.family != 0 && has_sibling_key(c, &call->enrol))
+        used->sibling = call->enrol.sibling.address;
     memcpy(used->token_id, call->enrol.token_id, ENROL_ID_LEN);
     memcpy(used->request_mac, call->enrol.mac, ENROL_MAC_LEN);
     err_t err = rng_fill(c->options.rng, raw, sizeof(raw));

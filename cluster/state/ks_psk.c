@@ -98,6 +98,15 @@ const struct psk_record *ks_psk_enrolled(const struct ks_state *state, const str
     return psk != NULL && psk->record.enrolment.is_set ? &psk->record : NULL;
 }
 
+const struct psk_record *ks_psk_next_of_router(const struct ks_state *state, uint64_t router_id, size_t *at)
+{
+    const struct ks_psk *psk;
+    while (router_id != 0 && (psk = map_next(&state->psks, at)) != NULL)
+        if (psk->record.router_id == router_id)
+            return &psk->record;
+    return NULL;
+}
+
 err_t ks_psk_check_token(const struct enrolment *token, const uint8_t request_mac[ENROL_MAC_LEN],
                          uint64_t now_ms)
 {

@@ -24,6 +24,8 @@ size_t ks_psk_count_sharers(const struct ks_state *state, const struct ks_group 
 
 /* Returns the row for exactly this address if it has an enrolment token, used or not. */
 const struct psk_record *ks_psk_enrolled(const struct ks_state *state, const struct addr *member);
+/* Iterates over the keys with this router_id, of which there are none for 0. *at starts as 0. */
+const struct psk_record *ks_psk_next_of_router(const struct ks_state *state, uint64_t router_id, size_t *at);
 /* E_EXISTS: this request has already used the token. E_REPLAY: another request has. E_EXPIRED. */
 err_t ks_psk_check_token(const struct enrolment *token, const uint8_t request_mac[ENROL_MAC_LEN],
                          uint64_t now_ms);

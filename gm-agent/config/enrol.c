@@ -357,8 +357,12 @@ bool enrol_job_run(struct enrol_job *job)
     struct addr answered = {0};
     if (job->is_enrolled)
         return keep_saved(job);
-    if (ask_all(job, &grant, &answered) != E_OK)
+    enrol_find_sibling(job);
+    if (ask_all(job, &grant, &answered) != E_OK) {
+        if (job->token.sibling.address.family != 0)
+            complain("note: key servers of release 0.7.0 cannot enrol a further instance of a router", "");
         return false;
+    }
     struct reader acl = reader_over((struct bytes){grant.acl, grant.acl_len});
     const size_t count = selector_list_read(&acl, job->acl, POLICY_SELECTOR_MAX);
     job->acl_count = reader_end(&acl) == E_OK ? count : 0;

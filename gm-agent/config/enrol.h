@@ -52,6 +52,8 @@ struct enrol_job {
                     const struct command_arguments *arguments);
 /* Uses the token and writes the files. If the job is_enrolled, only checks that its options match the file. */
 [[nodiscard]] bool enrol_job_run(struct enrol_job *job);
+/* Sets the token's sibling if the configuration's directory has another enrolled instance of this router. */
+void enrol_find_sibling(struct enrol_job *job);
 /* Wipes the token. */
 void enrol_job_close(struct enrol_job *job);
 

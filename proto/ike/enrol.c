@@ -79,6 +79,13 @@ err_t enrol_token_key(const struct enrol_token *token, struct secret *key, uint8
     return err;
 }
 
+err_t enrol_sibling_prove(const struct secret *psk, const uint8_t token_id[ENROL_ID_LEN],
+                          uint8_t out[ENROL_MAC_LEN])
+{
+    const struct bytes parts[] = {bytes_of_text("quorate enrol sibling"), {token_id, ENROL_ID_LEN}};
+    return prf_parts(HASH_SHA256, secret_view(psk), parts, ARRAY_LEN(parts), out);
+}
+
 /* ---- parts of messages ---- */
 
 static void write_head(struct writer *w, uint8_t kind)
@@ -178,6 +185,10 @@ err_t enrol_request_make(const struct enrol_token *token, const struct rng *rng,
     write_bytes(&w, BYTES_OF(nonce));
     write_block(&w, addr_bytes(&token->member));
     write_bytes(&w, (struct bytes){public_value.data, ENROL_PUBLIC_LEN});
+    if (token->sibling.address.family != 0) {
+        write_block(&w, addr_bytes(&token->sibling.address));
+        write_bytes(&w, BYTES_OF(token->sibling.proof));
+    }
     err = request_mac(&key, writer_bytes(&w), mac);
     write_bytes(&w, BYTES_OF(mac));
     *out_len = w.len;
@@ -202,6 +213,10 @@ err_t enrol_request_decode(struct enrol_request *out, struct bytes encoded)
     read_skip(&r, RANDOM_LEN);
     read_addr(&r, &out->member);
     out->public_value = read_bytes(&r, ENROL_PUBLIC_LEN);
+    if (reader_left(&r) > 2 * (size_t)ENROL_MAC_LEN) {
+        read_addr(&r, &out->sibling.address);
+        read_into(&r, out->sibling.proof, ENROL_MAC_LEN);
+    }
     if (r.err == E_OK)
         out->signed_part = (struct bytes){encoded.data, (size_t)(r.pos - encoded.data)};
     read_into(&r, out->mac, ENROL_MAC_LEN);

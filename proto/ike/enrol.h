@@ -12,7 +12,8 @@
  * nor answer. The cluster keeps a derived key, wrapped, and cannot show the token again. See
  * cluster/services/enrol_server.c.
  *
- *   request:  "QRTE" | version u16 | 1 | token id 16 | nonce 16 | address u8-len | DH value 64 | HMAC 32
+ *   request:  "QRTE" | version u16 | 1 | token id 16 | nonce 16 | address u8-len | DH value 64 | [sibling] | HMAC 32
+ *   sibling:  address u8-len | proof 32
  *   answer:   "QRTE" | version u16 | 4 | DH value 64 | sealed: PSK u8-len | group's name u8-len |
  *             identity type u8, u8-len | servers u8 | (address u8-len, endpoint u8-len) .. | ACL
  *   refusal:  "QRTE" | version u16 | 3 | reason u8
@@ -39,7 +40,7 @@ enum {
     ENROL_NONCE_LEN = 16,
     ENROL_PUBLIC_LEN = 64,      /* of ECP 19 */
     ENROL_TOKEN_TEXT_MAX = 128, /* bytes with NUL: "qe1.SECRET.ADDRESS" */
-    ENROL_REQUEST_MAX = 160,    /* octets */
+    ENROL_REQUEST_MAX = 208,    /* octets */
     ENROL_ANSWER_MAX = 16384, /* At most 5120 without the ACL. */
     ENROL_ACL_MAX = 11264,    /* Bytes. 256 IPv6 entries need 10754. */
     ENROL_NAME_MAX = 64, /* bytes with NUL of a group's name */
@@ -47,9 +48,19 @@ enum {
     ENROL_PSK_LEN = 64, /* octets: 32 random ones as hexadecimal digits, since they stand in a text file */
 };
 
+/* Another enrolled address of the same router. The proof shows that the router has that address's key, so no
+ * member can tie itself to an unrelated router. */
+struct enrol_sibling {
+    struct addr address; /* family 0: none */
+    uint8_t proof[ENROL_MAC_LEN];
+};
+err_t enrol_sibling_prove(const struct secret *psk, const uint8_t token_id[ENROL_ID_LEN],
+                          uint8_t out[ENROL_MAC_LEN]);
+
 /* In the operator's hands and at the branch. */
 struct enrol_token {
     struct addr member;
+    struct enrol_sibling sibling; /* The branch adds it before it makes the request. */
     struct secret secret; /* ENROL_SECRET_LEN */
 };
 
@@ -70,6 +81,7 @@ struct enrol_request {
     uint8_t token_id[ENROL_ID_LEN];
     struct addr member;
     struct bytes public_value;
+    struct enrol_sibling sibling;
     struct bytes signed_part;
     uint8_t mac[ENROL_MAC_LEN];
 };

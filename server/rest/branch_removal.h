@@ -6,6 +6,8 @@
 #include "server/rest/rest.h"
 #include "storage/record_branch.h"
 
+enum { LOOKALIKE_MAX = 8 };
+
 /* Starts zeroed. */
 struct branch_removal {
     struct router_history router;
@@ -14,6 +16,9 @@ struct branch_removal {
         uint32_t group_id, asked;
     } before[GROUP_MAX]; /* each group's latest key request before the removal */
     size_t before_count;
+    /* Members of other groups that report the same host name. Reports are unverified, so these are only named. */
+    struct identity lookalikes[LOOKALIKE_MAX];
+    size_t lookalike_count;
 };
 
 /* HTTP thread. Resolves the identity in the path, or puts a problem in op->reply. */
