@@ -34,7 +34,8 @@ static const char *parse_network(const char *text, struct prefix *out)
     char part[PREFIX_TEXT_MAX];
     const char *slash = strchr(text, '/');
     if (slash != nullptr && prefix_parse(out, text) == E_OK) {
-        const bool is_multicast = addr_is_multicast(&out->addr) && out->bits >= (out->addr.family == AF_INET ? 4 : 8);
+        const bool is_multicast =
+            addr_is_multicast(&out->addr) && out->bits >= (out->addr.family == AF_INET ? 4 : 8);
         return is_multicast ? "multicast requires a policy file" : nullptr;
     }
     /* The length is checked with the unspecified address of the same family. */
@@ -81,8 +82,8 @@ static json_t *read_acl(const struct ksctl *k, struct networks *networks)
     for (const struct prefix *from = networks->all; from < end; from++)
         for (const struct prefix *to = networks->all; to < end; to++)
             if (from->addr.family == to->addr.family)
-                json_array_append_new(
-                    acl, json_pack("{s:s, s:s}", "src", prefix_format(from, src), "dst", prefix_format(to, dst)));
+                json_array_append_new(acl, json_pack("{s:s, s:s}", "src", prefix_format(from, src), "dst",
+                                                     prefix_format(to, dst)));
     if (json_array_size(acl) <= ACL_ENTRY_MAX)
         return acl;
     fprintf(stderr,
@@ -124,10 +125,11 @@ static enum exit_code check_existing(struct ksctl *k, const json_t *group, const
         const json_t *entry = json_array_get(acl, i);
         if (strcmp(text_at(entry, "action"), "deny") != 0 && meets_networks(entry, "src", networks) &&
             meets_networks(entry, "dst", networks))
-            return refuse(k, "confirmation-required", 409,
-                          json_sprintf("the ACL overlaps that of group %s (%s to %s), and sites in different groups "
-                                       "cannot exchange such traffic; if the networks are separate, add --yes",
-                                       name, text_at(entry, "src"), text_at(entry, "dst")));
+            return refuse(
+                k, "confirmation-required", 409,
+                json_sprintf("the ACL overlaps that of group %s (%s to %s), and sites in different groups "
+                             "cannot exchange such traffic; if the networks are separate, add --yes",
+                             name, text_at(entry, "src"), text_at(entry, "dst")));
     }
     return EXIT_DONE;
 }
@@ -170,9 +172,9 @@ static enum exit_code add(struct ksctl *k, json_t **out)
     for (size_t i = 0; i < json_array_size(groups) && code == EXIT_DONE; i++)
         code = check_existing(k, json_array_get(groups, i), &networks);
     if (code == EXIT_DONE) {
-        json_t *body = json_pack("{s:{s:{s:o, s:o, s:b, s:s*, s:O}}}", "groups", argument_of(k, "NAME"), "identity",
-                                 choose_identity(k), "server_address", choose_address(k, groups), "enrolled_only",
-                                 true, "mode", option_of(k, "--mode"), "policy", acl);
+        json_t *body = json_pack("{s:{s:{s:o, s:o, s:b, s:s*, s:O}}}", "groups", argument_of(k, "NAME"),
+                                 "identity", choose_identity(k), "server_address", choose_address(k, groups),
+                                 "enrolled_only", true, "mode", option_of(k, "--mode"), "policy", acl);
         code = policy_send_patch(k, body, number_at(policy, "revision"), out);
         json_decref(body);
     }
@@ -182,7 +184,8 @@ static enum exit_code add(struct ksctl *k, json_t **out)
 }
 
 const struct command group_commands[] = {
-    {"group add NAME --protect PREFIX... [--mode MODE] [--identity N] [--address IP] [--dry-run] [--yes] [--readmit]",
+    {"group add NAME --protect PREFIX... [--mode MODE] [--identity N] [--address IP] [--dry-run] [--yes] "
+     "[--readmit]",
      "Create a group with its own keys\n"
      "It admits only the routers that are enrolled or provisioned for it.\n"
      "  --protect PREFIX  encrypt traffic within and between these networks;\n"
