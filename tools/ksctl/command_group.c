@@ -1,13 +1,13 @@
 /* command_group.c - ksctl group add, and the ACL that its option --protect stands for. */
 #include <string.h>
 
-#include "base/rng.h"
+#include "base/map.h"
 #include "tools/ksctl/command.h"
 
 enum {
     ACL_ENTRY_MAX = 256,
     NETWORK_MAX = 32, /* More networks always need more than ACL_ENTRY_MAX entries. */
-    RANDOM_IDENTITY_MIN = 100000,
+    DERIVED_IDENTITY_MIN = 100000,
 };
 
 struct networks {
@@ -134,17 +134,15 @@ static enum exit_code check_existing(struct ksctl *k, const json_t *group, const
     return EXIT_DONE;
 }
 
-/* A group with the identity of a deleted one would inherit its keys and routers, so the default is random. */
+/* The lowest free number could be that of a deleted group, whose keys and routers the new one would inherit. */
 static json_t *choose_identity(const struct ksctl *k)
 {
     const char *given = option_of(k, "--identity");
     json_int_t number = 0;
-    uint32_t random = 0;
     if (given != nullptr)
         return number_parse(given, &number) ? json_integer(number) : json_string(given);
-    if (rng_fill(&rng_system, (uint8_t *)&random, sizeof(random)) != E_OK)
-        return nullptr;
-    return json_integer(RANDOM_IDENTITY_MIN + (random % (INT32_MAX - RANDOM_IDENTITY_MIN)));
+    const uint64_t hash = map_hash((const uint64_t[2]){}, bytes_of_text(argument_of(k, "NAME")));
+    return json_integer((json_int_t)(DERIVED_IDENTITY_MIN + (hash % (INT32_MAX - DERIVED_IDENTITY_MIN))));
 }
 
 static json_t *choose_address(struct ksctl *k, const json_t *groups)
@@ -184,20 +182,20 @@ static enum exit_code add(struct ksctl *k, json_t **out)
 }
 
 const struct command group_commands[] = {
-    {"group add NAME --protect PREFIX... [--mode MODE] [--identity N] [--address IP] [--dry-run] [--yes] "
+    {"group add NAME --protect PREFIX [--mode MODE] [--identity N] [--address IP] [--dry-run] [--yes] "
      "[--readmit]",
      "Create a group with its own keys\n"
      "It admits only the routers that are enrolled or provisioned for it.\n"
      "  --protect PREFIX  encrypt traffic within and between these networks;\n"
      "                    repeat the option, or separate the prefixes by commas\n"
      "  --mode MODE       receive-only if the WAN is in use (default: encrypt)\n"
-     "  --identity N      the number that members request (default: random)\n"
+     "  --identity N      the number that members request (default: from NAME)\n"
      "  --address IP      the source of rekeys (default: that of the first group)\n"
      "  --dry-run         preview the change\n"
      "  --yes             accept an ACL that overlaps another group's\n"
      "  --readmit         re-create a deleted group, whose routers regain access",
      "group add GUEST --protect 172.16.0.0/12", .run = add, .print = policy_print_outcome},
-    {"group acl --protect PREFIX...",
+    {"group acl --protect PREFIX",
      "Print the ACL that protects these networks\n"
      "Checks the prefixes as 'group add' does, and needs no key server.",
      "group acl --protect 10.0.0.0/8,fd00::/48", .run = show_acl, .render = render_entries},

@@ -131,6 +131,31 @@ agent_says 'forwarding is disabled' open | sed 's/.*run: //' | netlab_in gm1 sh 
 check "the commands that open prints restore forwarding" netlab_wait 5 netlab_in h1 ping -q -c 1 -W 1 10.1.11.2
 check "and are then no longer printed" output_lacks sysctl agent_says . open
 
+# Groups separate traffic. The instances .3 and .4 share a directory, and .5 shares only their host name.
+add_group() { netlab_ksctl 1 group add "$@" > "$NETLAB_DIR/enrol.log" 2>&1; }
+instance() { # DIRECTORY HOST GROUP [SED_SCRIPT]
+    local conf=$NETLAB_DIR/$1/$2.conf
+    mkdir -p "$NETLAB_DIR/$1" && netlab_in gm1 ip address add "10.1.13.$2/24" dev wan0 &&
+        enrol "$(netlab_ksctl 1 enrol token "$3" "10.1.13.$2")" --backend none &&
+        sed -i "s#/run/quorate/gm-agent.sock#$NETLAB_DIR/instance$2.sock#; ${4:-}" "$conf" &&
+        netlab_start "instance$2" gm1 "$NETLAB_BIN/gm-agent" -c "$conf"
+}
+has_reported() { netlab_api 1 "/v1/branches/10.1.13.$1" | json_test '.status.host_name != null'; }
+check "a group is added" add_group RED --protect 172.16.0.0/12 --identity 7
+check "with a reserve of 12 hours" has_new_timers netlab_api 1 /v1/groups/RED
+check "an overlapping ACL is refused" eval '! add_group BLUE --protect 172.17.0.0/16 && says "overlaps that of group RED"'
+check "unless it is confirmed" add_group BLUE --protect 172.17.0.0/16 --identity 8 --yes
+check "an existing group is not replaced" eval '! add_group BLUE --protect 10.0.0.0/8 --yes && says "already exists"'
+require "a router enrols in both groups" eval 'instance first 3 RED && instance first 4 BLUE && instance second 5 BLUE'
+require "another names a group that it was not enrolled for" instance third 6 RED 's/identity = 7;/identity = 8;/'
+check "it is refused" netlab_wait 20 grep -q '10.1.13.6.*enrolled for another group' "$NETLAB_DIR/ksd1.log"
+for n in 3 4 5; do require "instance $n reports" netlab_wait 30 has_reported $n; done
+netlab_ksctl 1 branch remove 10.1.13.3 > "$NETLAB_DIR/removal" 2>&1
+check "a removal ends both memberships" json_test '[.members[].identity] == ["10.1.13.5"]' < <(netlab_api 1 /v1/groups/BLUE/members)
+check "and says so" grep -q '10.1.13.4 was enrolled on the same router' "$NETLAB_DIR/removal"
+check "a member with the same host name is only named" grep -Pzq 'may still have access as:\n  10.1.13.5\n$' "$NETLAB_DIR/removal"
+for n in 3 4 5 6; do netlab_stop instance$n; done
+
 # An import that also writes the enrolment commands.
 cd "$NETLAB_DIR" || exit 1
 printf '%s\n' identity,groups,site '10.2.0.1,G1,"=1+1;=2+2"' 10.2.0.2,G1,007 '10.2.0.3,G1,"Köln, ""Nord"""' 10.2.9.9,G1,removed \

@@ -5,10 +5,10 @@ E2E=qpr
 . "$(dirname "$0")/../../lib/e2e.sh"
 . "$root/deploy/container/lib.sh"
 . "$root/deploy/container/network.sh"
-. "$root/deploy/container/protect.sh"
 cd "$NETLAB_DIR" || exit 1
 ksctl_at() { netlab_ksctl "$@"; }
 jq_at() { jq "${@:2}"; }
+image_ksctl() { "$NETLAB_BIN/ksctl" "$@"; }
 
 # Prints valid and damaged prefixes, each after the verdict of Python's parser.
 generated_prefixes() {
@@ -25,15 +25,17 @@ for _ in range(150):
         text = text[:at] + random.choice(["", ":", "::", ".", "0", "9", "f", "g", "/", '"']) + text[at + random.randint(0, 1):]
     try:
         network = ipaddress.ip_network(text)
-        print(f"{network.max_prefixlen}:" + f"{int(network.network_address):0{network.max_prefixlen}b}"[:network.prefixlen], text)
+        print("invalid" if network.is_multicast else network.exploded, text)
     except ValueError:
         print("invalid", text)
 PYTHON
 }
 parses_like_python() {
-    local expected text count=0
+    local expected text actual count=0
     while read -r expected text; do
-        [ "$( (prefix_key "$text") 2> /dev/null || echo invalid)" = "$expected" ] || { echo "# $text: expected $expected" && return 1; }
+        actual=$(protected_pairs "$text" 2> /dev/null) || actual=invalid
+        [ "$expected" = invalid ] || expected=$(protected_pairs "$expected") || return 1
+        [ "$actual" = "$expected" ] || { echo "# $text: expected $expected" && return 1; }
         count=$((count + 1))
     done < <(generated_prefixes)
     [ $count = 150 ]
@@ -42,11 +44,12 @@ fails_with() { ! ("${@:2}") > said 2>&1 && grep -qF -- "$1" said; } # MESSAGE CO
 succeeds() { ("$@"); }
 check "prefixes are parsed as Python parses them" parses_like_python
 for prefix in 10.0.0.0 0.0.0.0 2001:db8:: :: 10.0.0.0/33 8 /8 10.0.0.0/ "10.0.0.0/8 11.0.0.0/8"; do
-    check "\"$prefix\" is rejected" fails_with "expected a prefix" check_prefixes "$prefix"
+    check "\"$prefix\" is rejected" fails_with "expected a prefix" protected_pairs "$prefix"
 done
-check "overlapping prefixes are rejected" fails_with "overlaps 10.1.0.0/16" check_prefixes 10.1.0.0/16 fd00::/8 10.0.0.0/8
-check "multicast is rejected" fails_with "multicast" check_prefixes 239.0.0.0/8
-check "too many prefixes are rejected" fails_with "need 257 ACL entries" check_prefixes 10.0.0.0/8 fd00:{1..16}::/32
+check "host bits are rejected" fails_with "host bits" protected_pairs 10.1.0.0/8
+check "overlapping prefixes are rejected" fails_with "overlaps 10.1.0.0/16" protected_pairs 10.1.0.0/16 fd00::/8 10.0.0.0/8
+check "multicast is rejected" fails_with "multicast" protected_pairs 239.0.0.0/8
+check "too many prefixes are rejected" fails_with "need 257 ACL entries" protected_pairs 10.0.0.0/8 fd00:{1..16}::/32
 
 netlab_up 0 1
 netlab_psk > /dev/null
@@ -54,7 +57,10 @@ netlab_ksd_conf 1
 e2e_start_ksd
 require "the key server is ready" e2e_ready
 apply() { ksctl_at 1 policy apply "$PWD/groups.conf" --yes > /dev/null 2> said || { cat said && return 1; }; }
-protect() { succeeds check_prefixes "$@" && initial_policy 10.1.11.2 | with_acl "$@" > groups.conf && apply; }
+protect() {
+    echo 'groups = ();' > groups.conf && apply &&
+        ksctl_at 1 group add G1 "${@/#/--protect=}" --identity 3333 --readmit > /dev/null
+}
 prints() { print_acl 1 "${2:-}" > said && grep -qF -- "$1" said; } # TEXT [CHOSEN]
 omits() { print_acl 1 "${2:-}" > said && ! grep -qF -- "$1" said; }
 
@@ -75,7 +81,8 @@ check "another order and spelling is the same ACL" succeeds check_acl 1 172.16.0
 check "a subset is not" fails_with "differs from the ACL" check_acl 1 10.0.0.0/8 172.16.0.0/12
 
 for edit in '0,/dst = "172/{//d}' '0,/{ src/s//{ protocol = "tcp"; src/' '0,/{ src/s//{ action = "deny"; src/'; do
-    initial_policy 10.1.11.2 | with_acl 10.0.0.0/8 172.16.0.0/12 | sed "$edit" > groups.conf
+    require "two networks are protected" protect 10.0.0.0/8 172.16.0.0/12
+    ksctl_at 1 policy export | sed "$edit" > groups.conf
     require "the ACL is edited: $edit" apply
     check "it is printed in full" prints "permit ip 172.16.0.0 0.15.255.255 10.0.0.0 0.255.255.255"
     check "it differs from its prefixes" fails_with "differs from the ACL" check_acl 1 10.0.0.0/8 172.16.0.0/12

@@ -155,6 +155,18 @@ gikev2_members_moved_from() {
 multicast_rekeys() { e2e_log_count "gm$1" 'GM_RECV_REKEY.* to 239.1.1.2 '; } # N
 has_multicast_rekeys() { [ "$(multicast_rekeys "$1")" -ge "$2" ]; }         # N COUNT
 
+# enrol_old HOST IDENTITY: the older build enrols 10.1.17.HOST for G1, and its agent then requests that group number.
+enrol_old() {
+    local conf=$NETLAB_DIR/enrolled$1/gm-agent.conf
+    mkdir "${conf%/*}" && netlab_in gm5 ip address add "10.1.17.$1/24" dev wan0 &&
+        netlab_in gm5 "$QUORATE_OLD/gm-agent" -c "$conf" enrol --server 10.1.11.2 --backend none --token "$(ksctl_of old enrol token G1 "10.1.17.$1")" &&
+        sed -i "s|/run/quorate/gm-agent.sock|$NETLAB_DIR/enrolled$1.sock|; s/identity = 3333/identity = $2/" "$conf" &&
+        netlab_start "enrolled$1" gm5 "$QUORATE_OLD/gm-agent" -c "$conf"
+}
+may_join() { netlab_api 2 "/v1/branches/10.1.17.$1" | json_test ".groups == $2"; } # HOST GROUPS
+enrolled_are_members() { netlab_api 2 /v1/groups/G1/members/10.1.17.3 && netlab_api 2 /v1/groups/G3/members/10.1.17.4; }
+unconfirmed() { netlab_api 2 /v1/health | json_test "[.. | objects | select(.cause == \"unconfirmed-group\") | .count] == $1"; }
+
 talk() { grep -q "icmp_seq=$1 " "$NETLAB_DIR/ping.log"; }
 count() { sed -n 's/.*icmp_seq=\([0-9]*\) .*/\1/p' "$NETLAB_DIR/ping.log" | tail -n 1; }
 
@@ -212,8 +224,18 @@ upgrade 3
 check "the old build sets a reserve" netlab_wait 10 ksctl_of old policy reserve G1 12h --yes
 check "the old and the new member send with a key that outlasts it" netlab_wait 60 members_send_with_long_key
 check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
+group=G3 require "the old build adds an open group" netlab_wait 10 \
+    patch_group 1 '{"identity": 3335, "server_address": "10.1.11.2", "policy": [{"src": "172.16.0.0/12"}]}' -f -X PUT
+require "it enrols two routers, and one of them joins that group instead" eval 'enrol_old 3 3333 && enrol_old 4 3335'
+require "both register" netlab_wait 30 enrolled_are_members
+check "their keys are not bound yet" may_join 3 '["G1", "G2", "G3"]'
 upgrade 1
 for n in 1 2 3; do check "with the last one server $n is at the newer level" netlab_wait 10 cluster_says "$n" ".level == $new"; done
+check "each key is bound to the group that it had joined" eval "may_join 3 '[\"G1\"]' && may_join 4 '[\"G3\"]'"
+check "neither router was evicted" enrolled_are_members
+check "health reports the group that differs from the token's" unconfirmed '[1]'
+check "the operator confirms it" netlab_wait 10 netlab_ksctl 2 branch add 10.1.17.4 --group G3
+check "which ends the report" netlab_wait 5 unconfirmed '[]'
 check "the G-IKEv2 members have the current key" netlab_wait 30 gikev2_members_moved_from "$spi"
 check "the old one has an IKE SA" netlab_wait 30 eval 'ask 3 show crypto ikev2 sa | grep -q READY'
 reason='deleted the (KEK|IKE SA)' # Servers delete both, and the first is logged.

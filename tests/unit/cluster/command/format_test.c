@@ -393,6 +393,12 @@ static void draw_psk_record(struct draw *d, struct psk_record *r)
                                       .used = coin(d)};
     draw_bytes(d, r->enrolment.id, ENROL_ID_LEN);
     draw_bytes(d, r->enrolment.used_by, ENROL_MAC_LEN);
+    if (coin(d))
+        return;
+    r->binding.count = 1 + draw_below(d, BOUND_GROUP_MAX);
+    draw_bytes(d, r->binding.groups, r->binding.count * sizeof(r->binding.groups[0]));
+    r->binding.token_group = draw_below(d, 2);
+    r->router_id = draw_u64(d);
 }
 
 static void draw_rekey_record(struct draw *d, struct rekey_record *r)
@@ -437,6 +443,8 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
 {
     if (row == ROW_cluster_record)
         essential(l, 7, v->cluster_record.setback_ms != 0);
+    if (row == ROW_psk_record)
+        essential(l, 8, v->psk_record.binding.count > 0);
     if (row == ROW_status_record)
         status_levels(l, &v->status_record.status);
 }
@@ -483,6 +491,8 @@ static void extend_command(struct draw *d, struct command *c)
         extend_config(d, (struct group_config *)c->u.group_set.config);
     if (c->type == CMD_JOIN_TOKEN_USED)
         extend_node(d, &c->u.join_token_used.node);
+    if (c->type == CMD_ENROL_USED && coin(d))
+        c->u.enrol_used.sibling = addr_v4(10, 1, 13, 3);
     if (c->type == CMD_KEYS_MADE)
         c->u.keys_made.final_message = draw_view(d, KEK_NOTICE_LEN_MAX);
     if (c->type == CMD_MEMBER_ADMITTED)
@@ -514,6 +524,8 @@ static void extend_command(struct draw *d, struct command *c)
 static void command_levels(struct levels *l, const struct command *c)
 {
     essential(l, level_of_command(&level_own, c->type), true);
+    if (c->type == CMD_ENROL_USED)
+        optional(l, 8, c->u.enrol_used.sibling.family != 0);
     if (c->type == CMD_MEMBER_REPORT)
         status_levels(l, &c->u.member_report.status);
 }

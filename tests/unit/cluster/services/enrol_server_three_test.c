@@ -122,6 +122,46 @@ static void a_member_enrols_once_through_any_server(void **state)
     member_close(&member);
 }
 
+/* Enrols 10.1.13.host, which claims with that key to be on the same router as 10.1.13.2. Returns its router ID. */
+static uint64_t enrol_as_sibling(struct ks *ks, uint8_t host, const struct secret *psk)
+{
+    const struct addr address = addr_v4(10, 1, 13, host);
+    struct member member;
+    struct enrol_grant grant;
+    member_prepare_request(&member, ks, &address);
+    member.token.sibling.address = addr_v4(10, 1, 13, 2);
+    assert_ok(enrol_sibling_prove(psk, ks_psk_enrolled(cluster_state(ks->cluster), &address)->enrolment.id,
+                                  member.token.sibling.proof));
+    dh_key_free(member.dh);
+    assert_ok(enrol_request_make(&member.token, &rng_system, &member.dh, member.request, &member.len));
+    assert_ok(enrol_with_retry(&member, ks, &grant));
+    enrol_grant_close(&grant);
+    member_close(&member);
+    return ks_psk_enrolled(cluster_state(ks->cluster), &address)->router_id;
+}
+
+static void only_the_key_of_an_instance_ties_another_to_its_router(void **state)
+{
+    struct lab *lab = *state;
+    struct ks *ks = &lab->ks[0];
+    const struct addr address = addr_v4(10, 1, 13, 2);
+    struct group_config config = group_g1();
+    struct member member;
+    struct enrol_grant first;
+    ks_create_cluster(ks);
+    wait_until(lab, cluster_state(ks->cluster)->level >= BOUND_KEYS_LEVEL);
+    set_group(ks, &config);
+    member_prepare_request(&member, ks, &address);
+    assert_ok(enrol_with_retry(&member, ks, &first));
+    assert_int_equal(enrol_as_sibling(ks, 3, &member.token.secret), 0);
+    assert_int_equal(ks_psk_enrolled(cluster_state(ks->cluster), &address)->router_id, 0);
+    const uint64_t router_id = enrol_as_sibling(ks, 4, &first.psk);
+    assert_int_not_equal(router_id, 0);
+    assert_int_equal(ks_psk_enrolled(cluster_state(ks->cluster), &address)->router_id, router_id);
+    enrol_grant_close(&first);
+    member_close(&member);
+}
+
 static void a_token_requires_a_known_group_and_an_authorized_member(void **state)
 {
     struct lab *lab = *state;
@@ -171,6 +211,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         LAB_TEST(a_member_enrols_once_through_any_server),
+        LAB_TEST(only_the_key_of_an_instance_ties_another_to_its_router),
         LAB_TEST(a_witness_distributes_no_keys),
         LAB_TEST(a_token_requires_a_known_group_and_an_authorized_member),
     };

@@ -122,6 +122,26 @@ static void a_new_cluster_applies_its_first_file_once(void **state)
     rig_free(rig);
 }
 
+static void omitted_timers_keep_the_stored_values_until_the_file_sets_them(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    rig->groups[0].tek_lifetime_s = 3600; /* The parser supplies this value. */
+    reload(rig);
+    rig->config.omits_timers[0] = true; /* The server is upgraded, and its base is that of 0.7.0. */
+    restart(rig);
+    assert_int_equal(events_since(COOP_CONFIG_MISMATCH), 0);
+    assert_int_equal(revision(rig), 3);
+    change_elsewhere(rig, 1800, 43200);
+    reload(rig);
+    assert_int_equal(events_since(POLICY_SAME), 1);
+    assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 1800);
+    rig->config.omits_timers[0] = false; /* The file now states the parser's values. */
+    reload(rig);
+    assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 3600);
+    rig_free(rig);
+}
+
 static void an_edit_is_applied_by_a_reload_or_a_restart(void **state)
 {
     (void)state;
@@ -444,6 +464,7 @@ int main(void)
         cmocka_unit_test(a_long_key_list_is_loaded_and_edited_in_steps),
         cmocka_unit_test(only_an_operators_edits_are_proposed),
         cmocka_unit_test(a_new_cluster_applies_its_first_file_once),
+        cmocka_unit_test(omitted_timers_keep_the_stored_values_until_the_file_sets_them),
         cmocka_unit_test(an_edit_is_applied_by_a_reload_or_a_restart),
         cmocka_unit_test(a_reload_during_a_commit_is_applied_afterwards),
         cmocka_unit_test(every_changed_acl_is_reviewed_once),

@@ -624,9 +624,37 @@ static void eight_bit_sender_ids_cause_a_warning(void **state)
     rig_free(rig);
 }
 
+static void a_new_group_gets_a_reserve_unless_it_sets_a_timer_or_serves_routers(UNUSED void **state)
+{
+    static const struct {
+        const char *setting;
+        uint32_t reserve_s, tek_s, kek_s;
+    } rows[] = {
+        {"'tek': {'runway': 1}", 43200, 86400, 172800}, {"'tek': {'lifetime_s': 600}", 0, 600, 86400},
+        {"'tek': {'reserve_s': 0}", 0, 3600, 86400},    {"'kek': {'lifetime_s': 7200}", 0, 3600, 7200},
+        {"'profile': 'routers'", 0, 3600, 86400},
+    };
+    struct rig *rig = bootstrap();
+    char name[GROUP_NAME_MAX], body[256];
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        snprintf(name, sizeof(name), "N%zu", i);
+        snprintf(body, sizeof(body),
+                 "{'groups': {'%s': {'identity': %zu, 'server_address': '10.1.11.2', 'policy': [{}], %s}}}", name,
+                 100 + i, rows[i].setting);
+        expect_reply(send_request(rig, POLICY_PATCH, "", body), 200, "added");
+        const struct group_config *stored = &ks_state_group_by_name(&rig->state, name)->record.config;
+        assert_int_equal(stored->reserve_s, rows[i].reserve_s);
+        assert_int_equal(stored->tek_lifetime_s, rows[i].tek_s);
+        assert_int_equal(stored->kek_lifetime_s, rows[i].kek_s);
+    }
+    expect_reply(send_request(rig, POLICY_PATCH, "N1", "{'tek': null, 'kek': null}"), 200, "\"count\": 0");
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_new_group_gets_a_reserve_unless_it_sets_a_timer_or_serves_routers),
         cmocka_unit_test(the_shown_policy_has_no_secrets_and_can_be_submitted_unchanged),
         cmocka_unit_test(special_characters_in_secrets_are_preserved),
         cmocka_unit_test(an_error_names_the_invalid_setting),
