@@ -358,8 +358,9 @@ bool enrol_job_run(struct enrol_job *job)
     if (job->is_enrolled)
         return keep_saved(job);
     enrol_find_sibling(job);
-    if (ask_all(job, &grant, &answered) != E_OK) {
-        if (job->token.sibling.address.family != 0)
+    const err_t asked = ask_all(job, &grant, &answered);
+    if (asked != E_OK) {
+        if (job->token.sibling.address.family != 0 && remedy_for(asked)[0] == '\0')
             complain("note: key servers of release 0.7.0 cannot enrol a further instance of a router", "");
         return false;
     }
