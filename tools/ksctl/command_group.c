@@ -153,7 +153,9 @@ static json_t *choose_address(struct ksctl *k, const json_t *groups)
         address = text_at(json_array_get(groups, 0), "server_address");
     if (address[0] == '\0' && client_get(k->client, PATH_cluster, "", "", "", false, &cluster) == EXIT_DONE)
         address = text_at(node_self(cluster), "address");
-    json_t *chosen = json_string(address);
+    json_t *chosen = address[0] != '\0' ? json_string(address) : nullptr;
+    if (chosen == nullptr)
+        fputs("ksctl: the key server's address is not known; give it with --address\n", stderr);
     json_decref(cluster);
     return chosen;
 }
@@ -169,10 +171,13 @@ static enum exit_code add(struct ksctl *k, json_t **out)
     const json_t *groups = value_at(policy, "groups");
     for (size_t i = 0; i < json_array_size(groups) && code == EXIT_DONE; i++)
         code = check_existing(k, json_array_get(groups, i), &networks);
+    json_t *address = code == EXIT_DONE ? choose_address(k, groups) : nullptr;
+    if (code == EXIT_DONE && address == nullptr)
+        code = EXIT_USAGE;
     if (code == EXIT_DONE) {
         json_t *body = json_pack("{s:{s:{s:o, s:o, s:b, s:s*, s:O}}}", "groups", argument_of(k, "NAME"),
-                                 "identity", choose_identity(k), "server_address", choose_address(k, groups),
-                                 "enrolled_only", true, "mode", option_of(k, "--mode"), "policy", acl);
+                                 "identity", choose_identity(k), "server_address", address, "enrolled_only",
+                                 true, "mode", option_of(k, "--mode"), "policy", acl);
         code = policy_send_patch(k, body, number_at(policy, "revision"), out);
         json_decref(body);
     }

@@ -164,7 +164,7 @@ static const char overview[] =
     "Monitor       status, show    Show health, groups, members, keys and logs\n"
     "Troubleshoot  explain, path, debug, undebug  Diagnose a router or a path\n"
     "Policy        policy          Show, apply, compare or roll back the policy\n"
-    "              group           Add a group\n"
+    "              group           Add a group, or accept its state\n"
     "Routers       branch          List, show, add or remove (revoke) routers\n"
     "              enrol, members  Enrol a router with 'enrol command'; manage bars\n"
     "Keys          rekey, clear    Send new keys, or make all members re-register\n"

@@ -43,7 +43,8 @@ check "so does one on loopback" gives '.status == 401' netlab_in ks1 curl -s -H 
 check "the event stream is not buffered" netlab_wait 10 says '^:' api GET /v1/events -N -m 1 -H 'Accept: text/event-stream'
 
 g2=/v1/policy/groups/G2
-check "a group is created" gives .changed api PUT $g2 -d '{"identity": 2, "server_address": "10.1.11.2", "policy": [{"src": "10.2.0.0/16"}]}'
+check "a group is created" gives .changed api PUT $g2 \
+    -d '{"identity": 2, "server_address": "10.1.11.2", "tek": {"lifetime_s": 3600}, "policy": [{"src": "10.2.0.0/16"}]}'
 check "a group can be written back" round_trip $g2
 check "also to /v1/policy, without deleting the others" round_trip $g2 /v1/policy
 api PATCH /v1/policy/groups/G1 -d '{"tek": {"lifetime_s": 5000}}' > /dev/null

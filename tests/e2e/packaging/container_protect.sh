@@ -53,9 +53,7 @@ check "too many prefixes are rejected" fails_with "need 257 ACL entries" protect
 
 netlab_up 0 1
 netlab_psk > /dev/null
-netlab_ksd_conf 1
-e2e_start_ksd
-require "the key server is ready" e2e_ready
+require "the key server is ready" netlab_cluster 1
 apply() { ksctl_at 1 policy apply "$PWD/groups.conf" --yes > /dev/null 2> said || { cat said && return 1; }; }
 protect() {
     echo 'groups = ();' > groups.conf && apply &&
@@ -65,6 +63,7 @@ prints() { print_acl 1 "${2:-}" > said && grep -qF -- "$1" said; } # TEXT [CHOSE
 omits() { print_acl 1 "${2:-}" > said && ! grep -qF -- "$1" said; }
 
 require "the default is applied" protect "$DEFAULT_PREFIX"
+check "the group has the server's address" json_test '.groups[0].server_address == "10.1.11.2"' < <(netlab_api 1 /v1/policy)
 check "the group has a reserve of 12 hours" has_new_timers netlab_api 1 /v1/groups
 check "it is announced as the default" prints "This is the default"
 check "unless it was chosen" omits "This is the default" yes

@@ -50,7 +50,8 @@ static struct model {
     const struct fate *fate;
     enum origin origin;
     char name[ID_TEXT_MAX], site[NAME_MAX_LEN], address[ADDR_TEXT_MAX];
-    bool in_g2; /* It is also a healthy member of G2. */
+    bool in_g2;           /* It is also a healthy member of G2. */
+    bool has_unbound_key; /* It enrolled below BOUND_KEYS_LEVEL. */
 } routers[ROUTER_COUNT];
 static unsigned leftover_members;
 
@@ -114,7 +115,7 @@ static void put_registration(struct store_txn *txn, struct member_record member,
     fixture_put(txn, TABLE_ABSENCE, member_row_key(member.group_id, &member.identity), &w);
 }
 
-static void put_inventory(struct store_txn *txn, const struct model *r, const struct identity *identity)
+static void put_inventory(struct store_txn *txn, struct model *r, const struct identity *identity)
 {
     uint8_t row[BRANCH_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
@@ -133,6 +134,7 @@ static void put_inventory(struct store_txn *txn, const struct model *r, const st
             (struct enrolment){.is_set = true, .used = !awaits_enrolment, .group_id = G1, .key = key.psk};
         if (awaits_enrolment)
             key.psk.len = 0;
+        r->has_unbound_key = !awaits_enrolment;
         psk_record_encode(&w, &key);
         fixture_put(txn, TABLE_PSK, psk_row_key(&key.peer), &w);
     }
@@ -301,7 +303,7 @@ FILTER(is_any, r != NULL)
 FILTER(is_troubled, needs_attention(r->fate))
 FILTER(is_quiet, strcmp(r->fate->state, "healthy") == 0 || strcmp(r->fate->state, "inactive") == 0)
 FILTER(is_absent, r->fate->is_absent &&strcmp(r->fate->cause, "absent") == 0)
-FILTER(is_in_g2, r->in_g2 || r->origin == ENROLLED) /* G2 admits every peer. */
+FILTER(is_in_g2, r->in_g2 || r->has_unbound_key) /* G2 admits every peer. */
 FILTER(has_york, strstr(r->site, "York") != NULL)
 FILTER(is_york, strcmp(r->site, "York") == 0)
 

@@ -3,6 +3,7 @@
 #include "cluster/access/access.h"
 #include "cluster/access/removals.h"
 #include "cluster/state/ks_psk.h"
+#include "storage/record_branch.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 enum { BLUE = 1, RED, GREEN };

@@ -202,7 +202,7 @@ static void free_with_store(struct rig *rig, const char *dir)
 
 #define ADD_G2(identity)                                                                                     \
     "'groups': {'G2': {'identity': " #identity                                                               \
-    ", 'server_address': '10.1.11.2', 'policy': [{'src': '10.0.0.0/8'}]}}"
+    ", 'server_address': '10.1.11.2', 'tek': {'lifetime_s': 3600}, 'policy': [{'src': '10.0.0.0/8'}]}}"
 #define ADD_KEY(peer) "'psk': {'" peer "': {'secret': 'the key of a new site'}}"
 
 /* Each change is repeated at once, and again after all later ones. */
