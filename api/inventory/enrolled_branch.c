@@ -23,9 +23,9 @@ static bool may_join(const struct psk_record *key, uint32_t group_id)
 }
 
 bool enrolled_branch_add_group(struct branch_record *branch, const struct psk_record *key,
-                               const struct group_record *group)
+                               const struct group_record *group, bool is_listed)
 {
-    if (branch->group_count == GROUP_MAX || !may_join(key, group->id) ||
+    if (branch->group_count == GROUP_MAX || !(is_listed || may_join(key, group->id)) ||
         ks_group_list_allows(&group->config, &branch->identity, NULL, &key->peer.addr) != E_OK)
         return false;
     size_t at = branch->group_count++;

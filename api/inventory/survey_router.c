@@ -82,7 +82,8 @@ void survey_read_settings(const struct survey *s, const struct router *router, s
     } else if (has_row && enrolled_branch_from_key(&key, &out->branch)) {
         out->origin = ORIGIN_ENROLLED;
         for (size_t i = 0; i < s->group_count; i++)
-            enrolled_branch_add_group(&out->branch, &key, &s->groups[i]->record);
+            enrolled_branch_add_group(&out->branch, &key, &s->groups[i]->record,
+                                      ((router->registered | router->absent) & group_bit(i)) != 0);
     } else {
         out->origin = ORIGIN_POLICY;
         derive_from_registrations(s, router, &out->branch);

@@ -86,13 +86,12 @@ for edit in '0,/dst = "172/{//d}' '0,/{ src/s//{ protocol = "tcp"; src/' '0,/{ s
     check "it is printed in full" prints "permit ip 172.16.0.0 0.15.255.255 10.0.0.0 0.255.255.255"
     check "it differs from its prefixes" fails_with "differs from the ACL" check_acl 1 10.0.0.0/8 172.16.0.0/12
 done
-initial_policy 10.1.11.2 > groups.conf
-require "the group gets the default ACL" apply
-require "and is set to receive-only" ksctl_at 1 policy mode receive-only --yes
+set_mode() { ksctl_at 1 policy mode G1 "$1" --yes > /dev/null; }
+require "the default is applied again" protect "$DEFAULT_PREFIX"
+require "the group is set to receive-only" set_mode receive-only
 check "that is reported" prints "still sends cleartext"
 check "and the group is not said to encrypt" omits "G1 encrypts"
 
-set_mode() { initial_policy 10.1.11.2 "mode = \"$1\"" > groups.conf && apply; }
 for next in passive encrypt; do
     check "the next step is $next" grep -qx "  ksctl policy mode $next" <(print_next_steps 1)
     check "--network live matches the rollout" succeeds check_network 1 live ''
