@@ -187,6 +187,7 @@ static bool look_around(struct enrol_job *a)
     if (getifaddrs(&list) != 0)
         return complain("cannot list the network interfaces", strerror(errno));
     bool fine = look_at_devices(&a->site, list);
+    enrol_find_sibling(a, list);
     freeifaddrs(list);
     int len = snprintf(a->site.psk_path, sizeof(a->site.psk_path), "%s.psk", a->config_path);
     if (fine &&
@@ -357,7 +358,6 @@ bool enrol_job_run(struct enrol_job *job)
     struct addr answered = {0};
     if (job->is_enrolled)
         return keep_saved(job);
-    enrol_find_sibling(job);
     const err_t asked = ask_all(job, &grant, &answered);
     if (asked != E_OK) {
         if (job->token.sibling.address.family != 0 && remedy_for(asked)[0] == '\0')

@@ -6,6 +6,8 @@
 #ifndef GM_AGENT_CONFIG_ENROL_H
 #define GM_AGENT_CONFIG_ENROL_H
 
+#include <ifaddrs.h>
+
 #include "base/text/command_options.h"
 #include "gm-agent/config/config.h"
 #include "proto/group/policy.h"
@@ -53,7 +55,7 @@ struct enrol_job {
 /* Uses the token and writes the files. If the job is_enrolled, only checks that its options match the file. */
 [[nodiscard]] bool enrol_job_run(struct enrol_job *job);
 /* Sets the token's sibling if the configuration's directory has another enrolled instance of this router. */
-void enrol_find_sibling(struct enrol_job *job);
+void enrol_find_sibling(struct enrol_job *job, const struct ifaddrs *addresses);
 /* Wipes the token. */
 void enrol_job_close(struct enrol_job *job);
 

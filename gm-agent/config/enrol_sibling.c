@@ -35,14 +35,11 @@ static void try_instance(struct enrol_job *job, const char *path, const struct i
     gm_config_close(&other);
 }
 
-void enrol_find_sibling(struct enrol_job *job)
+void enrol_find_sibling(struct enrol_job *job, const struct ifaddrs *addresses)
 {
     char pattern[ENROL_PATH_MAX + sizeof("*.conf.psk")];
     const char *slash = strrchr(job->config_path, '/');
-    struct ifaddrs *addresses = nullptr;
     glob_t keys = {};
-    if (getifaddrs(&addresses) != 0)
-        return;
     snprintf(pattern, sizeof(pattern), "%.*s*.conf.psk",
              slash != nullptr ? (int)(slash + 1 - job->config_path) : 0, job->config_path);
     const size_t count = glob(pattern, 0, nullptr, &keys) == 0 ? keys.gl_pathc : 0;
@@ -51,5 +48,4 @@ void enrol_find_sibling(struct enrol_job *job)
         try_instance(job, keys.gl_pathv[i], addresses);
     }
     globfree(&keys);
-    freeifaddrs(addresses);
 }
