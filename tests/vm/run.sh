@@ -97,7 +97,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cp deploy/netlab.sh tests/lib/{check,router_setups,routed_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/network/{firewall,vxlan}.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     case $1 in
-    clocks.sh) cp deploy/container/group.conf "$work/suite/" ;;
+    clocks.sh | restore.sh) cp deploy/container/group.conf "$work/suite/" ;;
     cores.sh) VM_CPUS=2 ;;
     live_wan.sh) cp tests/lib/live_wan.sh "$work/suite/" ;;
     outage.sh) cp tests/lib/outage.sh deploy/config/ksd.conf "$work/suite/" ;;
