@@ -230,11 +230,11 @@ def padded(route, document):
 
 
 class Server:
-    """Key server 1 of a lab."""
+    """A key server of a lab."""
 
-    def __init__(self, directory):
-        self.socket = f"{directory}/ks1.data/ksd.sock"
-        self.pid = int(pathlib.Path(directory, "ksd1.pid").read_text())
+    def __init__(self, directory, number=1):
+        self.socket = f"{directory}/ks{number}.data/ksd.sock"
+        self.pid = int(pathlib.Path(directory, f"ksd{number}.pid").read_text())
 
     def request(self, method, path, body=None, headers=None):
         """Returns the status, and the response as JSON if it is JSON."""
