@@ -34,6 +34,10 @@ check "status counts only that group's branches" prints 'not encrypted yet in 1 
 
 netlab_stop ksd1
 sed -i 's/ks1\.data/restored.data/' "$NETLAB_DIR/ksd1.conf"
-check "a restore warns about the mode" prints 'warning +the backup restores receive-only mode' \
-    netlab_in ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf" --restore "$NETLAB_DIR/backup"
+check "the backup from the rollout is restored" netlab_in ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf" --restore "$NETLAB_DIR/backup"
+e2e_start_ksd
+netlab_stop gm1
+check "site 1 registers with the restored server" start_agent 1
+check "the group keeps encrypt mode" netlab_wait 30 prints '"mode": "encrypt"' ctl show groups --json
+check "and the removal" netlab_wait 30 prints 10.1.14.2 ctl branch list --removed
 e2e_end

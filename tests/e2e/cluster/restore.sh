@@ -107,7 +107,7 @@ start=$SECONDS
 is_far_beyond() { [ "$(seq_at 1)" -gt $((seq + 16000000)) ]; }
 check "the backup is restored on one server" restore_at 1 "$backup"
 grep RESTORED "$NETLAB_DIR/restore.log"
-check "it warns that later ACL changes are lost" grep -q 'warning .*ACLs .* lost' "$NETLAB_DIR/restore.log"
+check "it says that later enrolments must be repeated" grep -qi 'repeat .*enrolments' "$NETLAB_DIR/restore.log"
 netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
 check "it is ready" netlab_wait 30 netlab_api 1 /readyz
 check "it is primary" netlab_wait 10 netlab_is_primary 1

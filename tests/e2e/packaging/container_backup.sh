@@ -37,7 +37,7 @@ netlab_stop docker1
 rm -rf --one-file-system "$dir/d1"
 require "an empty host replaces the lost one" new_host 1
 require "guide: restore" run_on 1 "$(commands Restore | sed "s|/root/|$dir/|; s|/etc/quorate-docker|$dir/d1/etc|")"
-check "it warns that later ACL changes are lost" grep -q 'warning.*ACL' "$dir/out1.log"
+check "it says that later enrolments must be repeated" grep -qi 'repeat .*enrolments' "$dir/out1.log"
 curl=$(printed 1 curl)
 check "the branches follow the restored cluster without a restart" receives_rekey 1 1
 check_restored 1
