@@ -145,6 +145,18 @@ await check('a difference that is cut short requires confirmation, even if it li
     await dialog.getByLabel('To confirm, type unencrypted').waitFor();
     await press('Cancel');
 });
+await check('the server refuses a loss of protection that the user has not confirmed, and the page names its effects', async () => {
+    const { revision } = await read('/v1/policy'), preview = '**/v1/policy?dry_run=true';
+    await page.route(preview, async (route) => route.fulfill({ // The page does not ask, because its preview lacks the loss.
+        json: { ...await (await route.fetch()).json(), losses: undefined, coverage: { loses_protection: false, complete: true, groups: [] } } }));
+    await editDraft(({ groups: [group] }) => group.policy.unshift({ action: 'deny', src: '192.168.77.0/24', dst: 'any' }));
+    await press('Apply…');
+    await press('Apply');
+    await dialog.getByText(/stops being encrypted: ip 192\.168\.77\.0\/24/).first().waitFor();
+    await page.unroute(preview);
+    await press('Cancel');
+    assert.equal((await read('/v1/policy')).revision, revision);
+});
 await check('a mode change and the deletion of a group require confirmation', async () => {
     await colleagueAddsGroup();
     for (const [mode, kind] of [['receive-only', 'stops'], ['passive', 'cleartext']]) {
