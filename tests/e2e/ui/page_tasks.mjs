@@ -44,12 +44,12 @@ async function previewCsv(text, ...options) {
 }
 async function colleagueAddsGroup() {
     const { groups: [first] } = await read('/v1/policy/groups/G1');
-    const reply = await colleague('/v1/policy/groups/G2', 'PUT', { ...first, name: 'G2', identity: 2, policy: [{ src: '10.2.0.0/16', dst: '10.2.0.0/16' }] });
+    const reply = await colleague('/v1/policy/groups/G2?readmit=true', 'PUT', { ...first, name: 'G2', identity: 2, policy: [{ src: '10.2.0.0/16', dst: '10.2.0.0/16' }] });
     assert.ok(reply.ok, await reply.text());
 }
 async function colleagueRemoves(subnet) {
     const now = await (await colleague(acl)).json();
-    assert.ok((await colleague(acl, 'PUT', { ...now, entries: now.entries.filter((e) => e.src !== subnet) })).ok);
+    assert.ok((await colleague(`${acl}?confirm=true`, 'PUT', { ...now, entries: now.entries.filter((e) => e.src !== subnet) })).ok);
 }
 
 await page.goto(url);
