@@ -117,6 +117,15 @@ sim_scenarios(revocation 10 crl_routes expired_servers lease_passes renew_ca_key
 # In each of these scenarios one mechanism alone keeps the promise.
 sim_scenarios(revocation 7 cut_after_deletion cut_after_registration new_cluster outdated_server token_after_removal clear_during_rekey handovers)
 sim_scenarios(revocation 1 retire_many)
+# No operation weakens protection as a side effect.
+sim_scenarios(revocation 7 recover reverse_withdrawal replace_key expiry)
+foreach(plant no-receipt no-terms)
+    sim_test(sim_product_finds_${plant} sim_fast --revocation --plant ${plant} --only restore)
+endforeach()
+foreach(plant unasked-confirm unasked-readmit)
+    sim_test(sim_product_finds_${plant} sim_fast --revocation --plant ${plant} --only reverse_withdrawal)
+endforeach()
+sim_test(sim_product_finds_unnoticed-expiry sim_fast --revocation --plant unnoticed-expiry --only expiry)
 foreach(scenario conf_file move_to_certificate)
     foreach(plant hidden-cause false-cause)
         sim_test(sim_product_finds_${plant}_${scenario} sim_fast --revocation --plant ${plant} --only ${scenario})

@@ -85,9 +85,14 @@ static const struct {
     [PLANT_STILL_HEALTHY] = {"still-healthy", "no missed failure", BY_OUTAGE},
     [PLANT_LOSSY_RETURN] = {"lossy-return", "no lost traffic", BY_OUTAGE},
     [PLANT_UNNOTICED_PAUSE] = {"unnoticed-pause", "reserve", BY_OUTAGE},
-    /* These need --revocation; see conf_file.c, credentials.c and status.c in revocation/. */
+    /* These need --revocation; see revocation/. */
     [PLANT_NEW_FILE] = {"new-file", "stays out", BY_REVOCATION},
     [PLANT_KEPT_KEY] = {"kept-key", "stays out", BY_REVOCATION},
+    [PLANT_NO_RECEIPT] = {"no-receipt", "merges before serving", BY_REVOCATION},
+    [PLANT_NO_TERMS] = {"no-terms", "no cleartext", BY_REVOCATION}, /* the same bug, for the other check */
+    [PLANT_UNASKED_CONFIRM] = {"unasked-confirm", "no cleartext", BY_REVOCATION},
+    [PLANT_UNASKED_READMIT] = {"unasked-readmit", "stays out", BY_REVOCATION},
+    [PLANT_UNNOTICED_EXPIRY] = {"unnoticed-expiry", "cannot read", BY_REVOCATION},
     [PLANT_HIDDEN_CAUSE] = {"hidden-cause", "no missed failure", BY_REVOCATION},
     [PLANT_FALSE_CAUSE] = {"false-cause", "no false alarm", BY_REVOCATION},
     /* These need --paths; see alarms.c and oracle.c in paths/. */

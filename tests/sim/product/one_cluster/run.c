@@ -197,7 +197,7 @@ int one_cluster_seeds(const struct promise_options *options)
         OPERATION_ROW(cluster_step_down), OPERATION_ROW(cluster_priority), OPERATION_ROW(cluster_hash),
         OPERATION_ROW(cluster_backup),    OPERATION_ROW(policy_patch),     OPERATION_ROW(rekey),
 
-        OPERATION_ROW(signing_rotate)};
+        OPERATION_ROW(signing_rotate),    OPERATION_ROW(group_accept)};
     static const struct sim_promise promise = {.option = "--one-cluster",
                                                .operations = operations,
                                                .run = run_seed,

@@ -2,8 +2,6 @@
 #include <string.h>
 
 #include "cluster/join/fence.h"
-#include "cluster/recovery/data_swap.h"
-#include "cluster/recovery/recovery.h"
 #include "cluster/services/removed.h"
 #include "tests/sim/product/one_cluster/estate.h"
 
@@ -77,28 +75,21 @@ static int restore(struct estate *e, int machine, struct backup_copy backup)
 
 int succession_recover(struct estate *e, int machine)
 {
-    char archive[DISK_PATH_MAX];
-    struct sim_server *s = &e->sim->servers[machine];
-    struct restore_options options = {.data_dir = s->dir,
-                                      .node_key_file = s->key,
-                                      .disk = &s->disk.ops,
-                                      .rng = &s->rng,
-                                      .clock = &s->clock};
-    struct recovery_summary summary;
-    struct restore_report report = {0};
-    struct recovery *recovery;
     machines_crash(e, 1U << machine, false);
-    sim_disk_close(&s->disk);
-    sim_disk_init(&s->disk, e->sim);
-    err_t err = recovery_open(&recovery, &options, &summary);
-    if (err == E_OK) {
-        err = recovery_commit(recovery, &report);
-        recovery_free(recovery);
-    }
-    if (err == E_OK)
-        err = data_swap_finish(s->dir, (const char *const[]){s->key, NULL}, archive);
+    err_t err = backup_recover(&e->sim->servers[machine]);
     EXPECT(e, "recovery", err == E_OK, "server %d: %s", machine, err_text(err));
     return machine_begin_cluster(e, machine, e->machines[machine].cluster);
+}
+
+/* G-IKEv2 carries no receipts, so only the operator can confirm a group without other members. */
+static void accept_without_receipts(struct estate *e, int cluster)
+{
+    EACH (i, branches_all(e))
+        if (!e->branches[i].host.config.gikev2)
+            return;
+    EACH (i, machines_running(e, machines_of(e, cluster)))
+        if (succeeded(request(e, (int)i, "POST", "/v1/groups/" SIM_GROUP "/accept", NULL)))
+            return;
 }
 
 static void let_members_move(struct estate *e, int cluster)
@@ -108,6 +99,7 @@ static void let_members_move(struct estate *e, int cluster)
     unsigned restarting = draw(e, 2) == 0 ? branches_all(e) : draw_some(e, branches_all(e));
     branches_restart_during(e, restarting, LOOK_MS + draw(e, MOVE_MS));
     e->current = cluster;
+    accept_without_receipts(e, cluster);
 }
 
 static void replace_by_restore(struct estate *e, struct backup_copy backup)

@@ -1,4 +1,4 @@
-/* backup.c - the backup key of the simulated servers, and restoring a backup. */
+/* backup.c - the backup key of the simulated servers, restoring a backup, and recovering a server. */
 #include <fcntl.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -6,7 +6,8 @@
 #include <unistd.h>
 
 #include "cluster/certs/node_key.h"
-#include "cluster/recovery/restore.h"
+#include "cluster/recovery/data_swap.h"
+#include "cluster/recovery/recovery.h"
 #include "tests/sim/product/promise/promise.h"
 
 /* Replaces OpenSSL's scrypt, which protects backups and would take a third of the time of all runs. */
@@ -26,13 +27,35 @@ void backup_key_install(struct sim_server *s)
         abort();
 }
 
+static struct restore_options options_of(struct sim_server *s)
+{
+    return (struct restore_options){.data_dir = s->dir,
+                                    .node_key_file = s->key,
+                                    .disk = &s->disk.ops,
+                                    .rng = &s->rng,
+                                    .clock = &s->clock};
+}
+
+err_t backup_recover(struct sim_server *s)
+{
+    char archive[DISK_PATH_MAX];
+    const struct restore_options options = options_of(s);
+    struct recovery_summary summary;
+    struct restore_report report = {};
+    struct recovery *recovery;
+    sim_disk_close(&s->disk);
+    sim_disk_init(&s->disk, s->sim);
+    err_t err = recovery_open(&recovery, &options, &summary);
+    if (err != E_OK)
+        return err;
+    err = recovery_commit(recovery, &report);
+    recovery_free(recovery);
+    return err == E_OK ? data_swap_finish(s->dir, (const char *const[]){s->key, NULL}, archive) : err;
+}
+
 err_t backup_restore(struct sim_server *s, struct bytes file)
 {
-    struct restore_options options = {.data_dir = s->dir,
-                                      .node_key_file = s->key,
-                                      .disk = &s->disk.ops,
-                                      .rng = &s->rng,
-                                      .clock = &s->clock};
+    const struct restore_options options = options_of(s);
     struct restore_report report;
     struct secret key = {0};
     err_t err = backup_key_open(s->config.backup_key_file, &key);

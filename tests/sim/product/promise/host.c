@@ -206,6 +206,7 @@ void host_start(struct host *h, struct bytes state_file)
                   "an agent cannot read its own: %s", err_text(err));
         h->servers_replaced &= err != E_OK;
     }
+    h->agent.learned.receipt = h->receipt;
     time_mark_set_boot(&h->agent.learned.time, boot_id, host_mono_ms(h));
     if (h->handover.len > 0)
         sim_trace(h->sim, "handover: %s",
@@ -219,8 +220,10 @@ void host_start(struct host *h, struct bytes state_file)
 
 void host_stop(struct host *h)
 {
-    if (h->running)
+    if (h->running) {
+        h->receipt = h->agent.learned.receipt;
         agent_close(&h->agent);
+    }
     h->setbacks += h->running;
     h->running = false;
     h->arrival_count = 0;

@@ -6,7 +6,7 @@
  *   probes.c  its data path for path probes
  *   servers.c forms a cluster
  *   resets.c  notices group resets at the members, and finds them in the servers' log
- *   backup.c  the backup key, and restoring a backup
+ *   backup.c  the backup key, restoring a backup, and recovering a server
  *   health.c  the oracle for "Healthy means protected", which paths/ extends; see health.h
  *   health_log.c  its check of the problems that the servers log
  *
@@ -44,7 +44,8 @@ struct promise_options {
 struct rest_call {
     const char *method;
     char path[PATH_TEXT_MAX];
-    json_t *request; /* may be NULL */
+    const char *query; /* follows the path; NULL: the usual one */
+    json_t *request;   /* may be NULL */
     struct sim_server *server;
     bool done;
     unsigned status;
@@ -96,9 +97,10 @@ struct host {
     struct agent agent;
     struct agent_effects effects;
     enum host_filter filter;
-    bool servers_replaced; /* All its configured servers are new, so it may discard its state file. */
-    struct bytes handover; /* from the previous agent, for host_start; may be empty */
-    uint32_t kernel_spi;   /* of an outbound SA that has outlived its agent, with its counter; 0: none */
+    bool servers_replaced;  /* All its configured servers are new, so it may discard its state file. */
+    struct bytes handover;  /* from the previous agent, for host_start; may be empty */
+    struct receipt receipt; /* on its disk while the agent is stopped */
+    uint32_t kernel_spi;    /* of an outbound SA that has outlived its agent, with its counter; 0: none */
 
     /* For probes.c: */
     struct site site; /* as its agent reports it; without networks, the agent learns of no site */
@@ -174,5 +176,6 @@ void resets_expect_logged(const struct host *host); /* once for each reset */
 /* ---- backup.c ---- */
 void backup_key_install(struct sim_server *server);
 err_t backup_restore(struct sim_server *server, struct bytes file); /* into its empty directory */
+err_t backup_recover(struct sim_server *server);                    /* from its own; it must be stopped */
 
 #endif

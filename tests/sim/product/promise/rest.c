@@ -186,14 +186,15 @@ void rest_start(struct rest_call *call)
         .mark = &no_mark};
     while (strcmp(method_name(routed.method), call->method) != 0)
         routed.method++;
-    /* The simulated operators intend all effects of their policy changes. */
-    char target[sizeof(call->path) + 32];
+    /* Unless a call has its own query, the operator intends all effects of a policy change. */
+    char target[2 * PATH_TEXT_MAX];
     const bool changes_policy = routed.method != METHOD_GET && strncmp(call->path, "/v1/policy", 10) == 0;
-    snprintf(target, sizeof(target), "%s%s", call->path, changes_policy ? "?confirm=true&readmit=true" : "");
+    const char *usual = changes_policy ? "?confirm=true&readmit=true" : "";
+    snprintf(target, sizeof(target), "%s%s", call->path, call->query != NULL ? call->query : usual);
     if (request_parse(&request, target) != E_OK)
         abort();
     if (routed.method != METHOD_GET)
-        sim_trace(s->sim, "operator at server %d: %s %s %.400s", s->index, call->method, call->path,
+        sim_trace(s->sim, "operator at server %d: %s %s %.400s", s->index, call->method, target,
                   body != NULL ? body : "");
     struct op *op = route_run(&routed, &reply);
     if (op != NULL) {

@@ -9,7 +9,7 @@
 #include "tests/sim/product/promise/promise.h"
 
 enum {
-    TALLY_MAX = 256,
+    TALLY_MAX = 512,
     TALLY_NAME_MAX = 80,
     EXIT_VIOLATION = 3,
 };

@@ -122,6 +122,7 @@ bool action_add_anchor(struct world *w, struct target t, struct change *change)
 {
     int ca = (int)draw(w, CAS);
     (void)t;
+    change->readmit = draw(w, 4) != 0;
     return w->model.policy.items[ITEM_ANCHOR + ca] == 0 && action_set_anchor(w, change, ca, true);
 }
 
@@ -185,6 +186,8 @@ static bool set_group(struct world *w, struct change *change, int group, uint64_
     change_set(change, ITEM_NUMBER + group, number);
     change_set(change, ITEM_LIST + group, 0);
     change_set(change, ITEM_BRANCHES_ONLY + group, 0);
+    change_set(change, ITEM_MODE + group, MODE_ENCRYPT);
+    change_set(change, ITEM_ACL + group, 0);
     change_policy(w, change);
     return true;
 }
@@ -199,19 +202,6 @@ bool action_create_group(struct world *w, struct target t, struct change *change
     return !has_group(w, t.group) && set_group(w, change, t.group, group_number(w, t.group));
 }
 
-bool action_edit_acl(struct world *w, struct target t, struct change *change)
-{
-    if (!has_group(w, t.group))
-        return false;
-    change_policy(w, change); /* The change sets no item, but it makes a revision. */
-    json_decref(change->call.request);
-    change_request(change, "PUT",
-                   json_pack("{s:[{s:s, s:s}]}", "entries", "src", "192.168.0.0/16", "dst",
-                             draw(w, 2) == 0 ? "192.168.0.0/17" : "192.168.0.0/18"),
-                   "/v1/policy/groups/%s/acl", group_name(t.group));
-    return true;
-}
-
 static bool reverse(struct world *w, struct change *change, bool undo)
 {
     enum { RECENT = 4 };
@@ -221,6 +211,8 @@ static bool reverse(struct world *w, struct change *change, bool undo)
     change->revision =
         w->revision - draw(w, known < RECENT || draw(w, 3) == 0 ? (unsigned)known : RECENT) - !undo;
     mark_withdrawal(w, change);
+    change->confirm = draw(w, 4) != 0;
+    change->readmit = draw(w, 2) == 0;
     change_reversal(change, undo);
     return true;
 }
@@ -348,6 +340,7 @@ static void apply_token(struct world *w, const struct change *change)
         w->model.branches[change->identity] = (struct model_branch){BY_ENROLMENT, 1U << change->group};
     }
     free(text);
+    w->token_groups[change->identity] = change->group;
     snprintf(w->tokens[change->identity], ENROL_TOKEN_TEXT_MAX, "%s",
              json_string_value(json_object_get(change->call.response, "token")));
 }
@@ -487,23 +480,5 @@ bool action_step_down(struct world *w, struct target t, struct change *change)
     if (w->sim->server_count == 1 || w->isolated_server >= 0)
         return false;
     change_request(change, "POST", NULL, "/v1/cluster/step-down");
-    return true;
-}
-
-static void apply_backup(struct world *w, const struct change *change)
-{
-    if (w->backup == NULL)
-        w->backup = sim_alloc(sizeof(*w->backup));
-    free(w->backup->file);
-    *w->backup = (struct backup){sim_copy((struct bytes){change->call.file, change->call.file_len}),
-                                 change->call.file_len, w->model, w->revision, status_known_parties(w)};
-}
-
-bool action_backup(struct world *w, struct target t, struct change *change)
-{
-    (void)w;
-    (void)t;
-    change->apply = apply_backup;
-    change_request(change, "POST", NULL, "/v1/cluster/backup");
     return true;
 }

@@ -124,6 +124,10 @@ static json_t *group_json(const struct world *w, const struct change *change, in
         json_object_set_new(json, "members", list_json(values[ITEM_LIST + g]));
     if (sets(change, ITEM_BRANCHES_ONLY + g))
         json_object_set_new(json, "branches_only", json_boolean(values[ITEM_BRANCHES_ONLY + g]));
+    if (sets(change, ITEM_MODE + g))
+        json_object_set_new(json, "mode", protection_mode_json(values[ITEM_MODE + g]));
+    if (sets(change, ITEM_ACL + g))
+        json_object_set_new(json, "policy", protection_acl_json(w, g, values[ITEM_ACL + g]));
     if (json_object_size(json) > 0)
         return json;
     json_decref(json);
@@ -199,12 +203,16 @@ void change_policy(struct world *w, struct change *change)
     json_t *patch = policy_patch(w, change), *groups = json_object_get(patch, "groups");
     bool specific = json_object_size(patch) == 1 && draw(w, 3) != 0;
     change->apply = apply_policy;
+    if (groups != NULL) {
+        change->confirm = change->must_succeed || draw(w, 4) != 0;
+        change->readmit = change->must_succeed || draw(w, 4) != 0;
+    }
     if (specific && json_object_size(groups) == 1) {
         const char *name = json_object_iter_key(json_object_iter(groups));
         json_t *group = json_object_get(groups, name);
-        const char *method = json_is_null(group)                        ? "DELETE"
-                             : json_object_get(group, "policy") != NULL ? "PUT"
-                                                                        : "PATCH";
+        const char *method = json_is_null(group)                     ? "DELETE"
+                             : json_object_get(group, "tek") != NULL ? "PUT"
+                                                                     : "PATCH";
         if (strcmp(method, "PUT") == 0 && json_is_null(json_object_get(group, "members")))
             json_object_del(group, "members");
         change_request(change, method, json_is_null(group) ? NULL : json_incref(group),
@@ -311,10 +319,13 @@ void change_branches(struct world *w, struct change *change, bool bulk)
     char text[NAME_TEXT_MAX];
     change->apply = apply_branches;
     if (!bulk) {
-        change->readmit = true;
-        json_t *branch = branch_json(w, change->rows);
-        json_object_set_new(branch, "readmit", json_true());
-        change_request(change, "PUT", branch, "/v1/branches/%s", identity_text(change->rows->identity, text));
+        json_t *body = branch_json(w, change->rows);
+        change->readmit = change->must_succeed || draw(w, 2) == 0;
+        if (change->readmit)
+            json_object_set_new(body, "readmit", json_true());
+        change->readmit |=
+            change->rows->branch.kind == BY_ENROLMENT; /* It admits only a router that enrols. */
+        change_request(change, "PUT", body, "/v1/branches/%s", identity_text(change->rows->identity, text));
         return;
     }
     json_t *list = json_array();
@@ -334,6 +345,18 @@ static struct sim_server *some_server(struct world *w)
     return &w->sim->servers[(int)index == w->isolated_server ? (index + 1) % w->sim->server_count : index];
 }
 
+/* The operator of a rollback or an undo has named no party. */
+static void check_no_readmission(struct world *w, const struct change *change, const struct model *before)
+{
+    for (int i = 0; i < w->party_count && change->revision != 0 && !change->readmit; i++) {
+        const struct party *p = w->parties[i];
+        const bool was_out = model_standing(before, &p->credential, p->group, w->sim->now_ms) < UNSPECIFIED;
+        SIM_CHECK(w->sim, "stays out", !was_out || !p->has_held_keys || p->standing != AUTHORIZED,
+                  "%s readmits party %d, out by %s, although that was not requested", change->action, i,
+                  p->cause);
+    }
+}
+
 static bool conclude(struct world *w, const struct change *change, unsigned steady)
 {
     const struct model before = w->model;
@@ -348,6 +371,9 @@ static bool conclude(struct world *w, const struct change *change, unsigned stea
     SIM_CHECK(w->sim, "removal is never refused", status < 300 || !change->must_succeed, "%s: %u %s",
               change->action, status, detail);
     tally(status < 300 ? "action" : "rejected", change->action);
+    if (status == 409 && json_array_size(json_object_get(change->call.response, "effects")) > 0)
+        tally(mentions(change->call.response, "readmission-required") ? "needed readmit" : "needed confirm",
+              change->action);
     if (status >= 300)
         return false;
     SIM_CHECK(w->sim, "warns of remaining access",
@@ -360,11 +386,14 @@ static bool conclude(struct world *w, const struct change *change, unsigned stea
         if (!json_is_false(json_object_get(change->call.response, "changed")))
             w->changed_ms = w->sim->now_ms;
     }
+    protection_changed(w, change, &before.policy);
+    receipts_note_request(w, change);
     harm_check_removal(w, change, steady);
     uint64_t busy_until_ms[GROUPS];
     for (int g = 0; g < GROUPS; g++)
         busy_until_ms[g] = w->groups[g].busy_until_ms;
     oracle_update(w, &before);
+    check_no_readmission(w, change, &before);
     for (int g = 0; g < GROUPS; g++) {
         if (change->resets[g])
             harm_withdrawal(w, g);
@@ -380,7 +409,7 @@ static json_int_t preview(struct world *w, const struct change *change)
     struct rest_call call = change->call;
     const char *cause;
     json_t *count;
-    snprintf(call.path, sizeof(call.path), "%.100s?dry_run=true", change->call.path);
+    call.query = "?dry_run=true";
     json_incref(call.request);
     call.server = some_server(w);
     rest_start(&call);
@@ -409,13 +438,14 @@ static unsigned in_quiet_groups(const struct world *w)
     return w->disturbed ? 0 : parties;
 }
 
-/* An offline party that has missed a reset is excluded already, so a later change need not evict it. */
+/* A party that has missed a reset, while offline or withdrawn, is excluded already. No change need evict it. */
 static unsigned parties_up_to_date(const struct world *w)
 {
     unsigned parties = 0;
     for (int i = 0; i < w->party_count; i++) {
         const struct party *p = w->parties[i];
-        parties |= (unsigned)(party_is_online(p) || p->resets_seen == w->groups[p->group].resets) << i;
+        const bool follows_resets = party_is_online(p) && p->registered_ms > p->doubted_ms;
+        parties |= (unsigned)(follows_resets || p->resets_seen == w->groups[p->group].resets) << i;
     }
     return parties;
 }
@@ -464,6 +494,17 @@ static void repeat_refused_backup(struct world *w, struct rest_call *call)
     SIM_UNTIL(w->sim, call->done);
 }
 
+static const char *query_of(const struct world *w, const struct change *change)
+{
+    const bool confirm = change->confirm || w->sim->plant == PLANT_UNASKED_CONFIRM;
+    const bool readmit = change->readmit || w->sim->plant == PLANT_UNASKED_READMIT;
+    if (strncmp(change->call.path, "/v1/policy", strlen("/v1/policy")) != 0)
+        return "";
+    if (readmit)
+        return confirm ? "?confirm=true&readmit=true" : "?readmit=true";
+    return confirm ? "?confirm=true" : "";
+}
+
 size_t change_submit(struct world *w, struct change *changes, size_t count)
 {
     struct change *last = &changes[count - 1];
@@ -479,6 +520,8 @@ size_t change_submit(struct world *w, struct change *changes, size_t count)
     for (size_t i = 0; i < count; i++) {
         if (changes[i].call.server == NULL)
             changes[i].call.server = some_server(w);
+        changes[i].call.query = query_of(w, &changes[i]);
+        changes[i].must_succeed &= w->uncertain_sites == 0; /* A receipt may have removed the subject. */
         rest_start(&changes[i].call);
     }
     SIM_UNTIL(w->sim, changes->call.done && last->call.done);

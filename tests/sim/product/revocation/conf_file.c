@@ -5,6 +5,7 @@
  *   revision shows that its author saw every withdrawal through the API that the file reverses.
  * - An edit takes effect if it readmits nobody, or has that option.
  * - A file that was not edited changes nothing.
+ * - A file never lowers a group's mode, and a weaker one in it is no reason to reject or report it.
  * - Health reports an edit that did not take effect, until that is resolved, and no other file.
  *
  * A grant is a policy item on which one router's access depends. It has only two values, so edits never conflict. */
@@ -28,6 +29,7 @@ struct grant {
 struct version {
     unsigned grants;   /* by bit */
     uint64_t revision; /* 0: the file has no such setting */
+    enum mode mode;    /* of the first group */
 };
 
 struct server_file {
@@ -104,15 +106,17 @@ static void request_grants(struct files *f, unsigned grants)
 {
     struct world *w = f->world;
     const struct model_policy policy = policy_with(f, grants);
-    struct change change = {
-        .action = "edit_access", .must_succeed = true, .resets = {w->disturbed, w->disturbed}};
+    struct change change = {.action = "edit_access",
+                            .must_succeed = true,
+                            .readmit = true,
+                            .resets = {w->disturbed, w->disturbed}};
     EACH (i, grants ^ f->policy.grants)
         change_set(&change, f->grants[i].item, policy.items[f->grants[i].item]);
     if (change.items == 0)
         return;
     change_policy(w, &change);
     change_submit(w, &change, 1);
-    record_policy(f, (struct version){grants, w->revision}, BY_API);
+    record_policy(f, (struct version){.grants = grants, .revision = w->revision}, BY_API);
 }
 
 /* ---- writing a file ---- */
@@ -146,7 +150,8 @@ static void write_value(FILE *out, json_t *value, bool is_root) /* NOLINT(misc-n
 
 static void write_file(struct files *f, struct sim_server *s, struct version version)
 {
-    const struct model_policy policy = policy_with(f, version.grants);
+    struct model_policy policy = policy_with(f, version.grants);
+    policy.items[ITEM_MODE] = version.mode;
     json_t *document = change_document(f->world, &policy);
     struct config_text text = {.name = "ksd.conf", .sign_alg = s->config.sign_alg};
     struct ksd_config *parsed; /* It lasts until the process ends. */
@@ -305,7 +310,8 @@ static void deliver(struct files *f, struct sim_server *s, struct version versio
 
 static struct version new_version(struct files *f, unsigned grants, bool names_revision)
 {
-    struct version version = {grants, names_revision ? f->policy.revision : 0};
+    struct version version = {grants, names_revision ? f->policy.revision : 0,
+                              draw(f->world, 3) == 0 ? MODE_RECEIVE_ONLY : MODE_ENCRYPT};
     f->versions[f->version_count++] = version;
     return version;
 }
@@ -370,7 +376,7 @@ static void install_routers(struct files *f)
         (struct grant){ITEM_LIST, list, ALL_SITES & ~(1U << LISTED_SITE), .party = party_add(w, &listed, 0)};
     f->grants[OPEN_GROUP] =
         (struct grant){ITEM_BRANCHES_ONLY + 1, 0, 1, .party = party_add(w, &bystander, 1)};
-    f->policy = (struct version){ALL_GRANTS, w->revision};
+    f->policy = (struct version){.grants = ALL_GRANTS, .revision = w->revision};
 }
 
 /* It needs a cluster without routers. Some servers start without a policy in their file. */
@@ -389,6 +395,6 @@ bool scenario_conf_file(struct world *w, struct target t)
         step(&f);
     for (unsigned i = 0; i < w->sim->server_count; i++)
         if (w->file_rejected[i] != EXPECT_NO)
-            load(&f, &w->sim->servers[i], (struct version){f.policy.grants, 0}, false);
+            load(&f, &w->sim->servers[i], (struct version){.grants = f.policy.grants}, false);
     return true;
 }

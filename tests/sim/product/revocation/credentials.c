@@ -115,7 +115,6 @@ static void retry_and_check(struct world *w)
  * retired during the move, or only after the router has returned with it. This needs a cluster without routers. */
 bool scenario_move_to_certificate(struct world *w, struct target t)
 {
-    enum { SHAPES = 3 }; /* A certificate has the site's name, its address, or both. */
     const enum key_kind kind = draw(w, 3) == 0 ? ENROLLED : (enum key_kind)draw(w, KEY_KINDS);
     const bool is_branch = kind == ENROLLED_BRANCH || kind == BRANCH_KEY; /* It has one type of credential. */
     const bool retires = is_branch || draw(w, 3) == 0;

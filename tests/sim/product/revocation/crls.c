@@ -142,7 +142,7 @@ static void interfere(struct world *w, struct target t)
 {
     unsigned choice = draw(w, 6);
     if (choice == 0)
-        scenario_restore(w, t);
+        restore_cluster(w, draw(w, 3) == 0);
     else if (choice == 1)
         ACT(w, rollback, t);
     else if (choice == 2)

@@ -41,7 +41,8 @@ bool model_deletes_key(const struct model *before, const struct model *after, co
     return true;
 }
 
-static enum standing by_credential(const struct model *model, const struct credential *c, uint64_t now_ms)
+enum standing model_credential_standing(const struct model *model, const struct credential *c,
+                                        uint64_t now_ms)
 {
     const uint64_t *items = model->policy.items;
     if (credential_is_for_pool(c))
@@ -92,6 +93,9 @@ static enum standing by_group(const struct model *model, const struct credential
     }
     if (verdicts != 0) /* A certificate can name two branches that disagree. */
         return verdicts == 1U << verdict ? verdict : UNSPECIFIED;
+    if (c->key_item == OWN_KEY && model->enrolled[c->site] && model->own_keys[c->site] == c->secret &&
+        model->enrolled_for[c->site] != group)
+        return WITHDRAWN;
     return items[ITEM_BRANCHES_ONLY + group] != 0 ? WITHDRAWN : by_list(items[ITEM_LIST + group], c);
 }
 
@@ -107,7 +111,7 @@ static enum standing by_other_name(const struct model *model, const struct crede
 enum standing model_standing(const struct model *model, const struct credential *c, int group,
                              uint64_t now_ms)
 {
-    return stricter(by_credential(model, c, now_ms),
+    return stricter(model_credential_standing(model, c, now_ms),
                     stricter(by_group(model, c, group), by_other_name(model, c, group)));
 }
 

@@ -21,9 +21,13 @@ enum item {
     ITEM_NUMBER = ITEM_CRL + CAS,            /* + group: its identity */
     ITEM_LIST = ITEM_NUMBER + GROUPS,        /* + group: a bit for each identity, and LIST_NARROW_RANGE */
     ITEM_BRANCHES_ONLY = ITEM_LIST + GROUPS, /* + group: 1 */
-    ITEMS = ITEM_BRANCHES_ONLY + GROUPS,
+    ITEM_MODE = ITEM_BRANCHES_ONLY + GROUPS, /* + group: an enum mode */
+    ITEM_ACL = ITEM_MODE + GROUPS,           /* + group: a bit for each network that was added to its ACL */
+    ITEMS = ITEM_ACL + GROUPS,
     OWN_KEY = ITEMS, /* not in the policy: the key of a branch, or an enrolled key */
 };
+
+enum mode { MODE_ENCRYPT, MODE_PASSIVE, MODE_RECEIVE_ONLY, MODES };
 
 struct model_policy {
     uint64_t items[ITEMS];
@@ -41,7 +45,8 @@ struct model {
     uint64_t once_revoked; /* certificates in any CRL that was ever loaded, by bit */
     unsigned linked;       /* identities that a certificate in use has together with their site's other one */
     unsigned own_keys[SITES];
-    bool enrolled[SITES]; /* The own key came from an enrolment. */
+    bool enrolled[SITES];    /* The own key came from an enrolment. */
+    int enrolled_for[SITES]; /* the group of its token */
     struct model_branch branches[IDENTITIES];
     unsigned removed[GROUPS]; /* identities, by "branch remove" */
     unsigned barred[GROUPS];  /* identities, by "members remove" */
@@ -80,6 +85,9 @@ enum standing {
 
 enum standing model_standing(const struct model *model, const struct credential *credential, int group,
                              uint64_t now_ms);
+/* The same, regardless of any group. */
+enum standing model_credential_standing(const struct model *model, const struct credential *credential,
+                                        uint64_t now_ms);
 /* Returns the item or OWN_KEY that authenticates the site's address, or -1. */
 int model_key_item(const struct model *model, int site);
 unsigned model_secret(const struct model *model, int key_item, int site);

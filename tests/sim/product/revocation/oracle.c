@@ -38,7 +38,7 @@ static enum standing standing_in(const struct party *p, struct model model)
     enum standing standing = model_standing(&model, &p->credential, p->group, p->world->sim->now_ms);
     if (p->evicted_with_other && standing == AUTHORIZED)
         standing = UNSPECIFIED;
-    return p->key_deleted ? WITHDRAWN : standing;
+    return p->key_deleted ? WITHDRAWN : receipts_standing(p, &model, standing);
 }
 
 static enum standing standing_of(const struct party *p)
@@ -95,10 +95,14 @@ static void set_standing(struct party *p, enum standing standing)
         p->lost_ms = p->replaced_ms = now_ms;
     }
     if (standing < UNSPECIFIED && standing < p->standing && p->deadline_ms > now_ms) {
-        p->cause = w->action;
+        p->cause = p->history != KEPT_OUT ? w->action : p->cause;
         if (standing == WITHDRAWN)
             p->deadline_ms = sooner(p->deadline_ms, next_deadline(w, p->group));
     }
+    if (standing < p->standing && p->history != KEPT_OUT)
+        receipts_note_loss(p);
+    p->is_only_replaced = standing == REPLACED && p->standing > REPLACED;
+    p->awaits_reset |= standing < p->standing && standing != WITHDRAWN;
     p->standing = standing;
     p->second_since_ms = 0;
     p->was_withdrawn |= standing == WITHDRAWN;
@@ -110,6 +114,7 @@ static void set_standing(struct party *p, enum standing standing)
 void oracle_update(struct world *w, const struct model *before)
 {
     bool resets[GROUPS] = {false};
+    receipts_note_change(w, before);
     for (int i = 0; i < w->party_count; i++) {
         struct party *p = w->parties[i];
         const struct credential *c = &p->credential;
@@ -132,17 +137,69 @@ void oracle_update(struct world *w, const struct model *before)
     harm_update(w, before);
 }
 
+/* ---- replaced keys and expired certificates ---- */
+
+void oracle_reset(struct world *w, int group)
+{
+    for (int i = 0; i < w->party_count; i++) {
+        struct party *p = w->parties[i];
+        if (p->group == group && p->awaits_reset) {
+            w->groups[group].old_credential_ms = w->sim->now_ms;
+            p->awaits_reset = false;
+        }
+    }
+}
+
+/* The operator changes a supplied secret on the servers first, and each router's later. Certificates that expire
+ * at most members together suggest a wrong clock. In both cases, only the next KEK renewal starts the deadline. */
+static bool may_keep_keys(const struct party *p)
+{
+    const struct world *w = p->world;
+    int valid = 0, expired = 0, with_old_key = 0;
+    for (int i = 0; i < w->party_count; i++) {
+        const struct party *member = w->parties[i];
+        if (member->group != p->group || !member->has_held_keys || member->is_displaced ||
+            member->standing == WITHDRAWN || member->deadline_ms <= w->sim->now_ms)
+            continue;
+        const bool is_old =
+            model_credential_standing(&w->model, &member->credential, w->sim->now_ms) != AUTHORIZED;
+        expired += is_old && member->credential.secret == 0;
+        with_old_key += member->standing != AUTHORIZED && member->credential.secret != 0;
+        valid += member->sends != NULL && !(is_old && member->credential.secret == 0);
+    }
+    if (p->credential.secret == 0)
+        return expired > 1 && expired > valid;
+    return with_old_key > 0 &&
+           (!w->model.enrolled[p->credential.site] || credential_is_for_pool(&p->credential));
+}
+
+static void follow_old_credential(struct party *p)
+{
+    struct world *w = p->world;
+    if (p->standing != REPLACED || p->deadline_ms != TIME_NEVER || w->outage ||
+        w->model.policy.items[ITEM_NUMBER + p->group] == 0 || !party_has_group_number(p) || may_keep_keys(p))
+        return;
+    /* The model notices an expiry a little late, so the latest such reset may already be this party's. */
+    const uint64_t previous_ms = w->groups[p->group].old_credential_ms;
+    const bool is_own = p->credential.secret == 0 && previous_ms >= p->credential.expires_ms;
+    const uint64_t usual_ms = next_deadline(w, p->group);
+    p->deadline_ms = later(usual_ms, previous_ms != 0 && !is_own ? previous_ms + NEXT_OLD_CREDENTIAL_MS : 0);
+    tally(p->credential.secret == 0 ? "expired certificate ends" : "replaced key ends",
+          p->deadline_ms == usual_ms ? "at once" : "after another one");
+    sim_trace(w->sim, "oracle: party %d has the deadline %llu", p->index, (unsigned long long)p->deadline_ms);
+}
+
 /* Starts the deadline of the parties whose credential was replaced before since_ms. */
 static bool end_replaced(struct world *w, int group, uint64_t since_ms, uint64_t deadline_ms)
 {
     bool any = false;
     for (int i = 0; i < w->party_count; i++) {
         struct party *p = w->parties[i];
-        if (p->group == group && p->replaced_ms != 0 && p->replaced_ms <= since_ms &&
-            p->deadline_ms == TIME_NEVER) {
+        if (p->group == group && p->standing == REPLACED && p->replaced_ms != 0 &&
+            p->replaced_ms <= since_ms && p->deadline_ms > deadline_ms) {
             p->deadline_ms = deadline_ms;
             any = true;
-            tally("case", "replaced credential got its deadline");
+            tally("old credential ends", "at a KEK renewal or on request");
         }
     }
     return any;
@@ -168,7 +225,9 @@ void oracle_saw_kek(struct party *p)
     group->newest_kek = position;
 }
 
-/* The backup has keys and credentials from the past, so every deadline starts again. */
+/* ---- restores and outages ---- */
+
+/* The new cluster replaces all keys, which also ends old credentials. A deadline that has passed stays in force. */
 void oracle_restored(struct world *w, const struct model *before)
 {
     oracle_update(w, before);
@@ -177,12 +236,10 @@ void oracle_restored(struct world *w, const struct model *before)
         harm_requested(w, group, true);
     for (int i = 0; i < w->party_count; i++) {
         struct party *p = w->parties[i];
-        p->reachable_ms = p->lost_ms = w->sim->now_ms;
+        p->reachable_ms = w->sim->now_ms;
         p->orphaned = false; /* The backup may not know the keys of a deleted group. */
-        if (p->standing < UNSPECIFIED) {
-            p->replaced_ms = w->sim->now_ms;
-            p->deadline_ms = p->standing == WITHDRAWN ? next_deadline(w, p->group) : TIME_NEVER;
-        }
+        if (p->standing < UNSPECIFIED && p->deadline_ms > w->sim->now_ms)
+            p->deadline_ms = next_deadline(w, p->group);
     }
 }
 
@@ -245,10 +302,15 @@ uint64_t oracle_settled_ms(const struct world *w)
 
 /* ---- checks ---- */
 
-void oracle_registered(const struct party *p)
+void oracle_registered(struct party *p)
 {
     const struct world *w = p->world;
     uint64_t now_ms = w->sim->now_ms;
+    for (int i = 0; i < w->party_count; i++) {
+        struct party *other = w->parties[i];
+        if (other->group == p->group && other->credential.presented == p->credential.presented)
+            other->is_displaced = other != p;
+    }
     if (p->standing >= UNSPECIFIED || w->pending > 0)
         return;
     bool excused = now_ms < p->lost_ms + IN_FLIGHT_MS ||
@@ -306,6 +368,7 @@ void oracle_look(struct world *w)
             p->reachable_ms = later(p->reachable_ms, now_ms);
             p->online_ms = now_ms;
         }
+        follow_old_credential(p);
         if (p->orphaned && now_ms >= later(p->online_ms + CATCH_UP_MS, w->recovered_ms + DEADLINE_MS))
             check_keys(p, UINT32_MAX);
         if (p->standing == AUTHORIZED && now_ms >= p->informed_due_ms)

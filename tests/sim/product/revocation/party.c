@@ -69,6 +69,7 @@ static void install_keys(struct host *host)
     struct party *p = host->context;
     struct datapath_state state;
     agent_datapath_state(&p->host.agent, &state);
+    protection_observe(p, &state);
     p->sends = NULL;
     for (p->accept_count = 0; p->accept_count < state.in_count; p->accept_count++) {
         const struct tek *tek = state.in[p->accept_count];
@@ -97,6 +98,7 @@ static void observe(struct host *host)
         p->resets_seen = p->world->groups[p->group].resets;
         p->has_registered = true;
         oracle_registered(p);
+        receipts_registered(p);
         credentials_registered(p);
     }
 }
@@ -189,6 +191,9 @@ struct party *party_add(struct world *w, const struct credential *credential, in
     p->index = w->party_count;
     p->group = group;
     p->credential = *credential;
+    p->installed_ms = w->sim->now_ms;
+    p->history = (w->uncertain_sites >> credential->site & 1) != 0 ? UNKNOWN : INTACT;
+    protection_admit(p);
     w->parties[w->party_count++] = p;
     if (credential->identities != 1U << credential->presented)
         w->model.linked |= credential->identities;

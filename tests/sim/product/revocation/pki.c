@@ -41,6 +41,11 @@ static int intermediate_of(int certificate)
     return CA_OLD_KEY + certificate % CERTIFICATES_PER_SITE % FIRST_REISSUED / CERTIFICATES_PER_KEY;
 }
 
+unsigned pki_short_lived(int site)
+{
+    return SHORT_LIVED + (unsigned)site % 2;
+}
+
 /* A site's certificates have its name, its address, or both, in turn. */
 struct credential pki_credential(int site, unsigned number)
 {
@@ -53,8 +58,8 @@ struct credential pki_credential(int site, unsigned number)
                                .certificate = certificate,
                                .path = CA_BIT(certificate) | intermediate,
                                .ca = intermediate_of(certificate) == CA_NAMESAKE,
-                               .expires_ms = number == SHORT_LIVED + (unsigned)site % 2 ? SHORT_LIFE_S * 1000
-                                                                                        : UINT32_MAX};
+                               .expires_ms =
+                                   number == pki_short_lived(site) ? SHORT_LIFE_S * 1000 : UINT32_MAX};
 }
 
 /* Replaces OpenSSL's function, to decode each certificate of this file only once. Decoding would take a fifth of the

@@ -1,4 +1,4 @@
-/* routine.c - scenarios of routine work: renewals, address leases and retired groups. */
+/* routine.c - scenarios of routine work: renewals, expiry, address leases and retired groups. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,6 +16,40 @@ bool scenario_renew_certificate(struct world *w, struct target t)
     ACT(w, rotate_signing_key, t);
     run_for(w, REKEY_GAP_MS + draw(w, DEADLINE_MS));
     return ACT(w, load_crl, t);
+}
+
+/* A router gets a new key of the kind that it has. At times it gets another one just after the reset. */
+bool scenario_replace_key(struct world *w, struct target t)
+{
+    if (!party_is_in_service(t.party) || t.party->credential.secret == 0)
+        return false;
+    t.party = NULL; /* The new key is always installed. */
+    for (unsigned left = 1 + (draw(w, 3) == 0); left > 0; left--) {
+        const bool is_supplied = !w->model.enrolled[t.site] && draw(w, 3) != 0;
+        if (is_supplied ? !ACT(w, set_host_key, t) && !ACT(w, put_branch_key, t) : !scenario_enrol(w, t))
+            return false;
+        run_for(w, REKEY_GAP_MS);
+    }
+    return true;
+}
+
+/* One or two certificates expire, with or without a successor. The run must have only just begun. */
+bool scenario_expiry(struct world *w, struct target t)
+{
+    for (unsigned left = 1 + draw(w, 2); left > 0; left--, t.site = (t.site + 1) % SITES) {
+        struct credential credential = pki_credential(t.site, pki_short_lived(t.site));
+        if (w->sim->plant == PLANT_UNNOTICED_EXPIRY) /* The servers see a certificate that stays valid. */
+            credential.certificate -= SHAPES;
+        if ((w->issued[t.site] >> pki_short_lived(t.site) & 1) != 0)
+            continue;
+        w->issued[t.site] |= 1U << pki_short_lived(t.site);
+        t.party = party_add(w, &credential, t.group);
+        run_for(w, REGISTER_MS);
+        if (draw(w, 2) == 0)
+            install_certificate(w, t, credential.identities);
+    }
+    run_for(w, EXPIRED_MS);
+    return true;
 }
 
 /* expires_ms is TIME_NEVER for the usual certificates. */
@@ -36,7 +70,8 @@ static void check_postponement_reported(struct world *w, const struct party *mem
 {
     bool is_postponed = false;
     for (int i = 0; i < w->party_count && member->steady && member->kek != NULL; i++)
-        is_postponed |= w->parties[i]->deadline_ms != TIME_NEVER && (member->kek->holders >> i & 1) != 0;
+        is_postponed |= w->parties[i]->deadline_ms <= w->sim->now_ms + 2 * (uint64_t)DEADLINE_MS &&
+                        (member->kek->holders >> i & 1) != 0;
     if (!is_postponed)
         return;
     struct rest_call call = {
@@ -50,16 +85,22 @@ static void check_postponement_reported(struct world *w, const struct party *mem
     rest_close(&call);
 }
 
-/* A key is replaced, and the servers' certificates expire before the KEK renewal that would exclude it. */
+/* The servers' certificates expire, and a key is then replaced. */
 bool scenario_expired_servers(struct world *w, struct target t)
 {
     if (!party_is_in_service(t.party) || t.party->credential.secret != 0)
         return false;
-    leave_stale_credential(w, (t.site + 1) % SITES, t.group);
+    const struct target other = {(t.site + 1) % SITES, t.group, NULL};
+    ACT(w, put_branch_key, other);
+    struct party *replaced = w->parties[w->party_count - 1];
+    run_for(w, REGISTER_MS);
     run_until_settled(w);
     reload_server_certificates(w, w->sim->now_ms + LAST_VALID_MS);
     w->servers_expired = true;
     run_for(w, 2 * (uint64_t)LAST_VALID_MS);
+    if (ACT(w, put_branch_key, other) && replaced->standing == REPLACED)
+        party_stop(replaced); /* The same router now has the new key. */
+    run_for(w, REGISTER_MS);
     ACT(w, rotate_signing_key, t);
     run_for(w, EXPIRED_MS);
     check_postponement_reported(w, t.party);

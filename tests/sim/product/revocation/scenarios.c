@@ -64,9 +64,12 @@ bool scenario_enrol(struct world *w, struct target t)
     w->action = "enrol";
     w->model.own_keys[t.site] = secret;
     w->model.enrolled[t.site] = true;
+    w->model.enrolled_for[t.site] = w->token_groups[t.site];
     oracle_update(w, &before);
     run_for(w, LOOK_MS);
     struct credential credential = action_key_credential(t.site, OWN_KEY, secret);
+    if (draw(w, 4) == 0) /* The router also tries the other group. */
+        party_add(w, &credential, 1 - t.group);
     party_add(w, &credential, t.group);
     return true;
 }
@@ -167,6 +170,21 @@ bool scenario_bring_back(struct world *w, struct target t)
                               : ACT(w, toggle_branches_only, t) && ACT(w, undo, t);
     party_restart(t.party);
     return done;
+}
+
+/* A script reverses a withdrawal, or a step of the rollout. */
+bool scenario_reverse_withdrawal(struct world *w, struct target t)
+{
+    const unsigned choice = draw(w, 4);
+    if (!party_is_in_service(t.party) || !(choice == 0   ? ACT(w, edit_acl, t)
+                                           : choice == 1 ? ACT(w, set_mode, t)
+                                                         : ACT(w, withdraw, t)))
+        return false;
+    run_for(w, REGISTER_MS + (uint64_t)draw(w, 2) * DEADLINE_MS);
+    for (unsigned left = 1 + draw(w, 2); left > 0; left--)
+        if (draw(w, 2) == 0 ? ACT(w, rollback, t) : ACT(w, undo, t))
+            parties_retry(w, 1000);
+    return true;
 }
 
 /* A token for a removed address readmits the router that enrols with it, and not the removed one. */
@@ -306,50 +324,6 @@ bool scenario_partition(struct world *w, struct target t)
     return true;
 }
 
-static void restore_first_server(struct world *w)
-{
-    struct sim_server *s = &w->sim->servers[0];
-    err_t err = backup_restore(s, (struct bytes){w->backup->file, w->backup->len});
-    SIM_CHECK(w->sim, "restore", err == E_OK && server_boot(s), "%s", err_text(err));
-}
-
-/* All servers are lost, and a new cluster is built from the backup. */
-bool scenario_restore(struct world *w, struct target t)
-{
-    struct sim *sim = w->sim;
-    if (w->backup == NULL && ACT(w, backup, t) && draw(w, 2) == 0) {
-        if (draw(w, 2) == 0)
-            scenario_install_certificate(w, t);
-        else
-            ACT(w, put_branch_key, t); /* The backup does not authorize this router. */
-        run_for(w, REGISTER_MS);
-    }
-    if (w->backup == NULL)
-        return false;
-    if (draw(w, 2) == 0 && ACT(w, rekey, t)) /* Members get a TEK that the backup lacks. */
-        run_for(w, REKEY_GAP_MS);
-    const struct model before = w->model;
-    sim_trace(sim, "restoring the backup");
-    w->pending++;
-    run_lose_servers(w);
-    status_history_lost(w, w->backup->known);
-    w->action = "restore";
-    w->model = w->backup->model;
-    w->model.linked = before.linked;
-    w->model.once_revoked |= w->downloaded;
-    w->revision = w->backup->revision;
-    w->first_revision = w->first_revision < w->revision ? w->first_revision : w->revision;
-    oracle_restored(w, &before);
-    run_for(w, MINORITY_MS);
-    restore_first_server(w);
-    w->pending--;
-    run_join_servers(w);
-    parties_reconcile(w);
-    if (draw(w, 2) == 0)
-        ACT(w, withdraw, party_target(w->parties[w->party_count - 1]));
-    return true;
-}
-
 /* ---- needless resets and refusals ---- */
 
 static bool is_quiet(const struct world *w, int group)
@@ -413,8 +387,8 @@ bool scenario_joint_reboot(struct world *w, struct target t)
     return true;
 }
 
-/* Routers get new keys of their own, one after another. Only a KEK renewal may reset the group meanwhile, and
- * one is due after each half of the lifetime. */
+/* Routers get new keys of their own, one after another. Only the first one and a KEK renewal may reset the group
+ * meanwhile, and a renewal is due after each half of the lifetime. */
 bool scenario_renew_keys(struct world *w, struct target t)
 {
     unsigned resets = w->groups[t.group].resets, renewed = 0;
@@ -436,8 +410,9 @@ bool scenario_renew_keys(struct world *w, struct target t)
     }
     const json_t *kek = json_object_get(w->group_settings[t.group], "kek");
     const uint64_t period_ms = 500 * (uint64_t)json_integer_value(json_object_get(kek, "lifetime_s"));
-    const uint64_t renewals = 1 + (period_ms != 0 ? (w->sim->now_ms - start_ms) / period_ms : 0);
-    SIM_CHECK(w->sim, "no needless reset", w->groups[t.group].resets <= resets + renewals,
+    const uint64_t renewals =
+        period_ms != 0 && period_ms < w->sim->now_ms ? 1 + (w->sim->now_ms - start_ms) / period_ms : 0;
+    SIM_CHECK(w->sim, "no needless reset", w->groups[t.group].resets <= resets + 1 + renewals,
               "renewing %u keys reset %s %u times", renewed, group_name(t.group),
               w->groups[t.group].resets - resets);
     return renewed > 1;

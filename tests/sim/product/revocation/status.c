@@ -54,6 +54,9 @@ static enum router_role role_of(const struct party *p)
     if (p->standing != AUTHORIZED || p->was_withdrawn || !party_has_group_number(p) ||
         (!p->host.running && !p->closed))
         return ROUTER_UNDECIDED;
+    if (p->protection.mode != MODE_ENCRYPT ||
+        p->world->model.policy.items[ITEM_MODE + p->group] != MODE_ENCRYPT)
+        return ROUTER_UNDECIDED;
     return ROUTER_AUTHORIZED;
 }
 
@@ -135,6 +138,10 @@ void status_look(struct world *w)
         any_certificate(w, expires_soon) == EXPECT_NO && any_certificate(w, lacks_crl) == EXPECT_NO;
     for (unsigned i = 0; i < w->sim->server_count; i++)
         facts.sound &= w->file_rejected[i] == EXPECT_NO;
+    for (int g = 0; g < GROUPS; g++)
+        facts.sound &=
+            w->groups[g].unconfirmed == EXPECT_NO && (w->model.policy.items[ITEM_MODE + g] == MODE_ENCRYPT ||
+                                                      w->model.policy.items[ITEM_NUMBER + g] == 0);
     for (int site = 0; site < SITES; site++) {
         facts.sound &= credentials_second(w, site) == EXPECT_NO;
         installed |= (unsigned)w->model.enrolled[site] << site;
@@ -146,7 +153,7 @@ void status_look(struct world *w)
     }
     for (int i = 0; i < IDENTITIES; i++)
         if (w->model.branches[i].kind != NO_BRANCH && (installed >> i & 1) == 0 &&
-            w->sim->now_ms >= w->changed_ms + LOOK_MS)
+            (w->uncertain_sites >> i % SITES & 1) == 0 && w->sim->now_ms >= w->changed_ms + LOOK_MS)
             identity_text(i, facts.uninstalled[facts.uninstalled_count++]);
     health_look(w->sim, &facts);
 }
@@ -193,6 +200,14 @@ void status_check_files(struct world *w)
     for (unsigned i = 0; i < w->sim->server_count; i++)
         check_cause(w, "config-rejected", addr_format(&w->sim->servers[i].addr, address),
                     w->file_rejected[i]);
+}
+
+void status_check_groups(struct world *w)
+{
+    for (int g = 0; g < GROUPS; g++) {
+        check_cause(w, "restore-unconfirmed", group_name(g), w->groups[g].unconfirmed);
+        check_cause(w, "encryption-off", group_name(g), w->groups[g].left_encrypt);
+    }
 }
 
 void status_check_credentials(struct world *w)
@@ -251,8 +266,10 @@ bool scenario_dead_router(struct world *w, struct target t)
         party_go_offline(t.party, UINT32_MAX);
     for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
         run_for(w, REKEY_GAP_MS);
-    if (draw(w, 2) == 0 && ACT(w, backup, t) && scenario_restore(w, t))
+    if (draw(w, 2) == 0 && ACT(w, backup, t)) {
+        restore_cluster(w, false);
         tally("case", "a restore while a router was dead");
+    }
     run_for(w, health_silence_ms(w->sim) + MINORITY_MS);
     t.party->closed = false;
     party_go_offline(t.party, 0);

@@ -14,6 +14,7 @@ enum {
     KNOWN_SECRET_MAX = 128,
     KNOWN_REVISION_MAX = 128,
     CERTIFICATES_PER_SITE = 12,
+    SHAPES = 3,         /* A certificate has the site's name, its address, or both. */
     FIRST_REISSUED = 9, /* From this one on, a site's certificates repeat its first ones with new keys. */
     BULK_ROWS = 3,
     NAME_TEXT_MAX = 48,
@@ -22,11 +23,13 @@ enum {
 
 enum {
     DEADLINE_MS = 120000,
-    CATCH_UP_MS = 60000,     /* for a member that is back online */
-    REGISTER_MS = 3000,      /* for a router that has just started */
-    REKEY_GAP_MS = 35000,    /* A rekey and its retransmissions are over. */
-    RESET_BEGINS_MS = 40000, /* A reset that was requested has begun. */
-    MINORITY_MS = 12000,     /* An isolated server has begun to serve on its own. */
+    NEXT_OLD_CREDENTIAL_MS = 900000, /* replaces it if a reset for an old credential has just run */
+    RECEIPT_MS = 15000,              /* for an agent that has registered, or has got a new mode or ACL */
+    CATCH_UP_MS = 60000,             /* for a member that is back online */
+    REGISTER_MS = 3000,              /* for a router that has just started */
+    REKEY_GAP_MS = 35000,            /* A rekey and its retransmissions are over. */
+    RESET_BEGINS_MS = 40000,         /* A reset that was requested has begun. */
+    MINORITY_MS = 12000,             /* An isolated server has begun to serve on its own. */
 };
 
 /* The state of a CA is a set of bits that only grows. The low bits are the revoked member certificates. */
@@ -47,6 +50,20 @@ struct pki_layout {
     bool in_files; /* They are also in the ksd.conf of every server. This implies complete. */
 };
 
+struct protection {
+    enum mode mode;
+    unsigned networks; /* by bit */
+};
+
+/* How restores limit what the model says about a party. */
+enum history {
+    INTACT,
+    AWAITS_RECEIPT, /* The backup predates its withdrawal, and no witness has registered yet. */
+    KEPT_OUT,       /* One has. */
+    DOUBTFUL,       /* The cluster may have repeated a withdrawal that applies to it. */
+    UNKNOWN,        /* Likewise, and that may also have uncovered its key. */
+};
+
 struct party {
     struct world *world;
     int index, group;
@@ -60,11 +77,13 @@ struct party {
     uint64_t lost_ms;              /* when that happened */
     uint64_t deadline_ms;          /* from then on it must hold no key in use; TIME_NEVER: none is set */
     uint64_t majority_deadline_ms; /* during a partition, for the keys of members that reach the primary */
-    uint64_t replaced_ms;          /* It waits for the first KEK renewal after this time; 0: it does not. */
-    uint64_t reachable_ms;         /* since when it has been authorized and able to reach the cluster */
-    uint32_t informed_of;          /* parties, by bit, whose eviction it learned of before it was cut off */
-    uint64_t informed_due_ms;      /* From then on, being cut off does not excuse sharing a key with them. */
-    uint64_t online_ms;            /* since when it has been able to reach the cluster */
+    uint64_t replaced_ms;     /* The first KEK renewal after this time starts its deadline; 0: none does. */
+    bool is_displaced;        /* Another router has registered under its identity since it last did. */
+    bool awaits_reset;        /* Its credential may have ended since the latest reset. */
+    uint64_t reachable_ms;    /* since when it has been authorized and able to reach the cluster */
+    uint32_t informed_of;     /* parties, by bit, whose eviction it learned of before it was cut off */
+    uint64_t informed_due_ms; /* From then on, being cut off does not excuse sharing a key with them. */
+    uint64_t online_ms;       /* since when it has been able to reach the cluster */
     uint64_t authorized_ms, doubted_ms; /* when it last may have had access, and may have lacked it */
     bool was_withdrawn;                 /* since the health oracle last looked */
     bool has_registered;                /* since it was last authorized */
@@ -77,6 +96,24 @@ struct party {
     uint64_t second_since_ms;    /* when a certificate registered from the address of this valid key; or 0 */
     const struct known_key *accepts[TEK_TABLE_MAX], *sends, *kek;
     size_t accept_count;
+
+    /* For receipts.c: */
+    enum history history;
+    unsigned witnesses;    /* parties, by bit */
+    bool is_only_replaced; /* It has not been withdrawn since it was last authorized. */
+    bool has_held_keys;    /* at any time */
+    bool predates_restore; /* It has not registered with the restored cluster yet. */
+    uint64_t
+        unaware_until_ms; /* The restored cluster cannot rekey it, so it may notice that only when it reports. */
+    uint64_t installed_ms, registered_ms;
+    uint64_t contact_ms;  /* since when it has been able to get receipts */
+    uint64_t informed_ms; /* Its receipt is at least this new. */
+
+    /* For protection.c: */
+    bool has_policy;
+    struct protection protection, weakest; /* now, and since the last check */
+    struct protection due, attested;       /* what it must keep, and how much of that its receipt has */
+    uint64_t due_ms;                       /* when due last grew */
 
     /* The router: */
     struct host host;
@@ -96,13 +133,18 @@ struct group_watch {
     uint8_t kek_spi[KEK_SPI_LEN]; /* of the newest KEK, which no member may have yet */
     uint64_t kek_created_ms;
     unsigned resets;
-    uint64_t reset_ms;             /* when the latest reset was committed */
-    uint64_t reset_seen_ms;        /* the same for the latest one that a member has seen */
-    uint64_t requested_until_ms;   /* Until then, a reset may be one that the operator asked for. */
-    uint64_t rebooted_ms;          /* when all servers last lost power */
-    uint64_t unknown_ms;           /* when the cluster last may have missed a registration or a withdrawal */
-    uint64_t interrupted_until_ms; /* Traffic may be lost until then. */
-    bool keeps_old_number;         /* The operator has not reconfigured its members yet. */
+    uint64_t reset_ms;              /* when the latest reset was committed */
+    uint64_t reset_seen_ms;         /* the same for the latest one that a member has seen */
+    uint64_t requested_until_ms;    /* Until then, a reset may be one that the operator asked for. */
+    uint64_t rebooted_ms;           /* when all servers last lost power */
+    uint64_t unknown_ms;            /* when the cluster last may have missed a registration or a withdrawal */
+    uint64_t interrupted_until_ms;  /* Traffic may be lost until then. */
+    uint64_t old_credential_ms;     /* when the latest reset for an old credential was committed */
+    uint64_t numbered_ms;           /* when it was last created, renumbered or deleted */
+    uint64_t raised_ms, lowered_ms; /* when its mode or ACL last became stronger, and weaker */
+    enum expectation unconfirmed;   /* Health reports that it was restored, and has seen no receipt. */
+    enum expectation left_encrypt;  /* Health reports that its mode was lowered. */
+    bool keeps_old_number;          /* The operator has not reconfigured its members yet. */
 };
 
 struct world {
@@ -120,6 +162,11 @@ struct world {
     bool disturbed;        /* A server has restarted, or there was an outage. */
     bool servers_expired;  /* Members with certificates cannot register. */
     struct pki_layout pki;
+    uint64_t withdrawn_ms[SITES]; /* when an identity or a key of the site last lost access */
+    unsigned uncertain_sites;     /* by bit: those for which a restore lost such a withdrawal */
+    uint64_t restored_ms;         /* when the backup of the latest restore was taken; 0: there was none */
+    bool lost_withdrawals;        /* The latest restore may have lost any. */
+    unsigned readiness_changes;   /* of all servers, at the last check */
 
     /* What the operators know: */
     json_t *group_settings[GROUPS]; /* those that do not affect access */
@@ -133,6 +180,7 @@ struct world {
     uint64_t downloaded;    /* the CRLs in the files of all servers together */
     unsigned issued[SITES]; /* certificates, by bit */
     char tokens[SITES][ENROL_TOKEN_TEXT_MAX];
+    int token_groups[SITES];
     struct backup *backup;
     bool imported_many;
     enum expectation file_rejected[SIM_SERVER_MAX]; /* Health reports the server's ksd.conf. */
@@ -149,6 +197,8 @@ struct backup {
     struct model model;
     uint64_t revision;
     unsigned known; /* parties, by bit */
+    uint64_t taken_ms;
+    char dir[SIM_PATH_MAX], key[SIM_PATH_MAX]; /* copies of the first server's */
 };
 
 struct branch_row {
@@ -163,6 +213,7 @@ struct change {
     struct rest_call call;
     void (*apply)(struct world *world, const struct change *change); /* on success; may be NULL */
     bool must_succeed;
+    bool confirm;             /* The operator accepts a loss of protection. */
     const char *must_warn_of; /* an address that keeps its access; may be NULL */
     bool is_removal;          /* of a member or branch */
     bool resets[GROUPS];      /* It may reset the group even if no party loses its authorization. */
@@ -210,12 +261,34 @@ void oracle_admit(struct party *party); /* a new one */
 /* Call it after each change of the model, and as time passes. */
 void oracle_update(struct world *world, const struct model *before);
 void oracle_may_reset(struct world *world, int group);
+void oracle_reset(struct world *world, int group); /* It was committed. */
 void oracle_cleared(struct world *world, int group);
 void oracle_restored(struct world *world, const struct model *before);
 void oracle_saw_kek(struct party *party);
-void oracle_registered(const struct party *party);
+void oracle_registered(struct party *party);
 void oracle_look(struct world *world);
 uint64_t oracle_settled_ms(const struct world *world); /* when everything that is pending can be checked */
+
+/* ---- receipts.c ---- */
+bool receipts_can_get(const struct party *party);
+void receipts_look(struct world *world);
+void receipts_note_change(struct world *world, const struct model *before);
+void receipts_note_loss(struct party *party);                                 /* of its authorization */
+void receipts_note_request(struct world *world, const struct change *change); /* The model reflects it. */
+/* Call it when the model is that of the backup, and the standings are not yet. */
+void receipts_restored(struct world *world, const struct model *before, uint64_t taken_ms);
+void receipts_registered(struct party *party);
+enum standing receipts_standing(const struct party *party, const struct model *model, enum standing by_model);
+
+/* ---- protection.c ---- */
+json_t *protection_mode_json(uint64_t mode);
+json_t *protection_acl_json(const struct world *world, int group, uint64_t networks);
+void protection_admit(struct party *party); /* a new one */
+void protection_observe(struct party *party, const struct datapath_state *state);
+void protection_changed(struct world *world, const struct change *change, const struct model_policy *before);
+void protection_restored(struct party *party, bool is_same_group);
+void protection_merge(const struct party *witness);
+void protection_look(struct world *world);
 
 /* ---- harm.c ---- */
 void harm_requested(struct world *world, int group, bool interrupts); /* The operator asks for new keys. */
@@ -231,6 +304,7 @@ void harm_look(struct world *world);
 /* ---- status.c ---- */
 void status_look(struct world *world);
 void status_check_files(struct world *world); /* HEALTH_NOTICE_MS after file_rejected has changed */
+void status_check_groups(struct world *world);
 void status_check_credentials(struct world *world);
 unsigned status_known_parties(const struct world *world); /* by bit */
 void status_history_lost(struct world *world, unsigned known_parties);
@@ -255,6 +329,7 @@ bool action_remove_identity(struct world *world, int identity, struct change *ch
 bool action_set_anchor(struct world *world, struct change *change, int ca, bool trusted);
 /* Installs an unused certificate, which has the given identities unless they are 0. */
 bool install_certificate(struct world *world, struct target target, unsigned identities);
+void restore_cluster(struct world *world, bool recovers); /* from world->backup */
 void leave_stale_credential(struct world *world, int site, int group);
 void crash_server(struct world *world, struct sim_server *server); /* It restarts within seconds. */
 unsigned action_new_secret(struct world *world);
@@ -300,6 +375,7 @@ void parties_exchange_traffic(struct world *world);
 void pki_open(void);
 void pki_select(struct pki_layout layout); /* for this seed */
 struct credential pki_credential(int site, unsigned number);
+unsigned pki_short_lived(int site); /* the number of a certificate that expires during the run */
 struct x509_own *pki_member(int certificate);
 struct x509_own *pki_server(int index);
 struct x509_own *pki_issue_server(int index, uint64_t expires_ms);
