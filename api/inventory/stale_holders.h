@@ -1,10 +1,11 @@
 /* stale_holders.h - lists, for the status, the parties that hold a group's keys with a credential that was replaced
- * or has expired. They keep access until the next KEK renewal (cluster/keys/holders.h).
+ * or has expired. They keep access until a group reset (cluster/keys/old_credentials.h).
  * It also reports holders on the CRL of a CA with their issuer's name, but no known relation to it. */
 #ifndef API_INVENTORY_STALE_HOLDERS_H
 #define API_INVENTORY_STALE_HOLDERS_H
 
 #include "api/health/health.h"
+#include "cluster/keys/old_credentials.h"
 #include "storage/store.h"
 
 enum { STALE_NAMED_MAX = 8 };
@@ -16,7 +17,9 @@ struct stale_holders {
     size_t anchor_count;
     uint32_t reset_seq;
     enum obstacle reset_obstacle;
-    uint64_t calendar_s;
+    uint64_t calendar_s, previous_reset_ms;
+    bool is_reset_requested;
+    struct old_credentials old;
     size_t count, renewed; /* The renewed ones have registered again with another credential. */
     char names[STALE_NAMED_MAX * (ID_TEXT_MAX + 2)];
 };

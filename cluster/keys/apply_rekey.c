@@ -6,6 +6,7 @@
 #include "cluster/keys/apply.h"
 #include "cluster/keys/cut_off.h"
 #include "cluster/keys/holders.h"
+#include "cluster/keys/old_credentials.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_follow.h"
@@ -205,6 +206,8 @@ static void start_reset(struct ks_apply *a, struct ks_group *group, const struct
     holders_clear(a, group);
     a->result->reset_causes = group->record.has_kek ? causes_of(a, group, c) : 0;
     ks_ledger_note_reset(a, group->record.id, a->result->reset_causes);
+    if (a->state->level >= OLD_CREDENTIALS_LEVEL && (keys->reset_causes & 1U << RESET_STALE_CREDENTIAL) != 0)
+        keys->old_credentials_ms = a->now_ms;
     /* A request that stays open keeps its cause. */
     uint32_t newest = MAX(keys->requests[REQUEST_RESET], keys->requests[REQUEST_RESET_NOW]);
     keys->reset_causes &= newest > last_served(a, keys, c) ? ~(uint32_t)RESET_PRECAUTIONS : 0;
@@ -274,7 +277,7 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     if (rekey->has_kek)
         apply_set_kek(a, r, &rekey->kek);
     /* All holders of a KEK can read its renewal, so a reset must follow to exclude a stale credential. */
-    if (pushes && rekey->has_kek && holders_are_stale(a->state, group, a->now_ms))
+    if (pushes && rekey->has_kek && old_credentials_hold_kek(a->state, group, a->now_ms))
         apply_record_reset(a->state, group, REQUEST_RESET, RESET_STALE_CREDENTIAL);
     else if (pushes && rekey->has_kek && a->state->level >= HOLDERS_LEVEL && group->holders.unknown &&
              !group->holders.only_suspected)

@@ -1,5 +1,6 @@
 /* apply_request.c - requests for new keys. Each is numbered, and one rekey serves all that are open. */
 #include "cluster/keys/apply.h"
+#include "cluster/keys/old_credentials.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/state/ks_operation.h"
 
@@ -62,6 +63,17 @@ err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c)
         add_request(a, group, c->kind);
     }
     return ks_operation_request(a, c->operation, group, c->kind);
+}
+
+err_t ks_apply_old_credentials(struct ks_apply *a, const struct cmd_old_credentials *c)
+{
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    /* Another reset may have excluded those holders since the proposal. */
+    if (old_credentials_need_reset(a->state, group, a->now_ms))
+        apply_request_reset(a, group, RESET_STALE_CREDENTIAL);
+    return E_OK;
 }
 
 err_t ks_apply_reset_postponed(struct ks_apply *a, const struct cmd_reset_postponed *c)

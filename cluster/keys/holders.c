@@ -110,6 +110,16 @@ void holders_note_withdrawal(struct ks_apply *a, struct ks_group *group)
     put_summary(a, group);
 }
 
+void holders_note_replaced_secret(struct ks_apply *a, struct ks_group *group)
+{
+    if (!group->holders.unknown)
+        return;
+    bool is_new = a->state->level >= OLD_CREDENTIALS_LEVEL && !group->holders.may_have_replaced_key;
+    group->holders.may_have_replaced_key |= is_new;
+    if (is_new || group->holders.only_suspected)
+        holders_set_unknown(a, group);
+}
+
 /* Empties a full table. Servers drop members in different orders, so each would keep different ones. */
 static void handle_overflow(struct ks_apply *a, struct ks_group *group)
 {
@@ -258,27 +268,4 @@ void holders_member_registering(struct ks_apply *a, struct ks_group *group, cons
     struct ks_holder *returned = find_former(group, &record);
     if (returned != NULL && key_ref_equal(returned->record.key, claim->key))
         holders_remove(a, group, returned); /* Its member entry represents it again. */
-}
-
-/* ---- Stale credentials ---- */
-
-static bool is_stale(struct ks_claim claim, uint64_t calendar_s)
-{
-    return credential_age(claim.key, expiry_s(&claim), calendar_s) != CREDENTIAL_CURRENT;
-}
-
-bool holders_are_stale(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
-{
-    const struct ks_member *member;
-    const struct ks_holder *holder;
-    uint64_t calendar_s = ks_state_calendar_ms(state, now_ms) / 1000;
-    if (state->level < HOLDERS_LEVEL)
-        return false;
-    bool stale = false;
-    for (size_t at = 0; !stale && (member = map_next(&group->members, &at)) != NULL;)
-        stale =
-            timeline_holds_kek(group, &member->record) && is_stale(ks_claim_of(&member->record), calendar_s);
-    for (size_t at = 0; !stale && (holder = map_next(&group->former, &at)) != NULL;)
-        stale = is_stale(ks_claim_of_holder(&holder->record), calendar_s);
-    return stale;
 }

@@ -39,8 +39,9 @@ void holders_set_unknown(struct ks_apply *a, struct ks_group *group);
 /* The same, except that from SUSPECTED_HOLDERS_LEVEL on it does not make a KEK renewal reset the group. */
 void holders_suspect(struct ks_apply *a, struct ks_group *group);
 void holders_note_withdrawal(struct ks_apply *a, struct ks_group *group);
-/* Whether a credential that was replaced or has expired may hold the KEK. Reads all holders. */
-bool holders_are_stale(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
+/* If the holders are unknown, an unrecorded one may have used the old secret, so a reset must follow
+ * (old_credentials.h). */
+void holders_note_replaced_secret(struct ks_apply *a, struct ks_group *group);
 /* Starts the record when the cluster reaches HOLDERS_LEVEL. */
 void holders_upgrade(struct ks_apply *a, struct ks_group *group);
 /* Adds a former member in memory, without writing its row. */

@@ -32,7 +32,7 @@
  * The module performs no I/O. Each file calls only those listed before it:
  *
  *   facts       timeline, timing, member_index, sender_ids, tek_limit, tek_follow, rekey_terms,
- *               anti_replay, first_keys, pause
+ *               anti_replay, first_keys, pause, old_credentials
  *   keys        key_material, tek_runway
  *   decisions   tek_delete, replacement, schedule*: which rekey is due, and when
  *   messages    rekey_draft, build: rekeys; key_download: registrations; inband: G-IKEv2 updates

@@ -1,5 +1,7 @@
-/* The notes of /v1/health about backups and expiring API credentials. */
+/* The notes of /v1/health about backups, expiring API credentials and replaced keys. */
+#include "base/text/time_text.h"
 #include "cluster/certs/certs.h"
+#include "cluster/keys/old_credentials.h"
 #include "storage/record_access.h"
 #include "tests/unit/api/api_fixture.h"
 
@@ -125,6 +127,41 @@ static void saved_copies_of_a_renewed_ca_get_notice(void **state)
     cert_key_free(key);
 }
 
+static void a_replaced_key_is_reported_with_the_event_that_ends_it(void **state)
+{
+    uint8_t row[2048];
+    char time[TIME_TEXT_MAX], expected[64];
+    struct fixture *f = *state;
+    struct member_record member = fixture_member(7, "10.1.13.2", 0x0a);
+    member.proof = PROOF_PSK;
+    member.key = (struct key_ref){.known = true, .replaced = true, .bits = 32};
+    struct writer w = writer_over(row, sizeof(row));
+    member_record_encode(&w, &member);
+    put(f, TABLE_MEMBER, member_row_key(7, &member.identity), &w);
+
+    struct psk_record key = {.peer = {member.endpoint.addr, 32}, .psk.len = 40};
+    for (uint32_t level = OLD_CREDENTIALS_LEVEL - 1; level <= OLD_CREDENTIALS_LEVEL; level++) {
+        w = writer_over(row, sizeof(row));
+        level_record_encode(&w, level);
+        put(f, TABLE_META, level_row_key(), &w);
+        for (int is_enrolled = 0; is_enrolled <= 1; is_enrolled++) {
+            key.enrolment.is_set = is_enrolled;
+            w = writer_over(row, sizeof(row));
+            psk_record_encode(&w, &key);
+            put(f, TABLE_PSK, psk_row_key(&key.peer), &w);
+            bool is_withdrawn = is_enrolled && level == OLD_CREDENTIALS_LEVEL;
+            expect(f, "stale-credentials", 1, is_withdrawn ? "next group reset" : "next KEK renewal");
+        }
+    }
+
+    w = writer_over(row, sizeof(row));
+    keys_record_encode(&w, &(struct keys_record){.group_id = 7, .old_credentials_ms = FIXTURE_NOW_MS});
+    put(f, TABLE_KEYS, group_row_key(7), &w);
+    snprintf(expected, sizeof(expected), "next group reset (%s)",
+             time_text(FIXTURE_NOW_MS + OLD_CREDENTIALS_GAP_MS, time));
+    expect(f, "stale-credentials", 1, expected);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -132,6 +169,8 @@ int main(void)
                                         teardown_server),
         cmocka_unit_test_setup_teardown(tokens_get_two_weeks_of_notice, setup, teardown_server),
         cmocka_unit_test_setup_teardown(saved_copies_of_a_renewed_ca_get_notice, setup, teardown_server),
+        cmocka_unit_test_setup_teardown(a_replaced_key_is_reported_with_the_event_that_ends_it, setup,
+                                        teardown_server),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,6 +4,7 @@
 #include "cluster/access/affected.h"
 #include "cluster/access/bar_edit.h"
 #include "cluster/keys/holders.h"
+#include "cluster/keys/old_credentials.h"
 #include "tests/lib/seeded.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
@@ -181,8 +182,8 @@ static void each_credential_is_recorded_once_and_found(void **state)
             struct model recorded = visit(&(struct affected){.everyone = true});
             seeded_check(memcmp(recorded.holds, model.holds, sizeof(model.holds)) == 0, "round %u, step %u",
                          round, step);
-            assert_false(holders_are_stale(&ks->state, group_of(ks, 1), 1000 * early_s - 1));
-            assert_int_equal(holders_are_stale(&ks->state, group_of(ks, 1), 1000 * early_s),
+            assert_false(old_credentials_hold_kek(&ks->state, group_of(ks, 1), 1000 * early_s - 1));
+            assert_int_equal(old_credentials_hold_kek(&ks->state, group_of(ks, 1), 1000 * early_s),
                              model.expires_early);
             check_bar_takes_latest_credential(n);
             for (unsigned count = 1; count <= 4; count++)

@@ -276,6 +276,7 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
     r->withdrawn_end_ms = coin(d) ? draw_u32(d) : 0;
     r->unverified_seq = coin(d) ? draw_u32(d) : 0;
     r->unverified_end_ms = r->unverified_seq != 0 ? draw_u64(d) : 0;
+    r->old_credentials_ms = coin(d) ? draw_u64(d) : 0;
     r->corrected_ms = coin(d) ? draw_u64(d) : 0;
     for (size_t i = 0; i < r->schedule_count && r->corrected_ms != 0; i++)
         r->schedules[i].pause_ms = draw_u64(d);
@@ -336,7 +337,7 @@ static void draw_absence_record(struct draw *d, struct absence_record *r)
 
 static void draw_holders_record(struct draw *d, struct holders_record *r)
 {
-    *r = (struct holders_record){draw_u32(d), coin(d), coin(d), draw_u64(d), coin(d), coin(d)};
+    *r = (struct holders_record){draw_u32(d), coin(d), coin(d), draw_u64(d), coin(d), coin(d), coin(d)};
 }
 
 static void draw_member_record(struct draw *d, struct member_record *r)

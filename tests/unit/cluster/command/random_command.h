@@ -181,6 +181,9 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         c->u.keys_asked = (struct cmd_keys_asked){draw_u32(d), draw_below(d, REQUEST_KIND_COUNT), draw_u64(d),
                                                   draw_u32(d), false};
         return;
+    case CMD_OLD_CREDENTIALS:
+        c->u.old_credentials.group_id = draw_u32(d);
+        break;
     case CMD_RESET_POSTPONED:
         c->u.reset_postponed = (struct cmd_reset_postponed){draw_u32(d), draw_below(d, OBSTACLE_COUNT)};
         return;
