@@ -649,6 +649,18 @@ def evict(probes, serial):
         row.check_traffic(probes, RESET_TIMER_S - 10)
 
 
+def renew_key(member):
+    """The new enrolment resets the group without a command. For the next 13 minutes, only "clear members" does so."""
+    renewed = DIR / "renewed/gm-agent.conf"
+    since = time.time()
+    assert enrol(member.site, renewed, ksctl("enrol", "token", "G1", member.address))
+    Path(f"{member.conf}.psk").write_text(Path(f"{renewed}.psk").read_text())
+    member.restart()
+    wait(lambda: logged("KS_GROUP_RESET.*replaced or expired", "ksd2") and
+         all(eviction["state"] == "done" for eviction in api("/v1/evictions")["evictions"]), 120)
+    report(time.time() - since <= 120, "a new enrolment replaces the group's keys within 120 s")
+
+
 def clear(probes, rows):
     """These members may stay listed without ever confirming, in which case the timers pace the reset."""
     for row in rows:
@@ -672,6 +684,7 @@ def run_matrix(serial):
         thread.start()
     evict(probes, serial)
     cleared = [row for row in MEMBER_ROWS if row.needs_clear]
+    renew_key(next(row.holder for row in cleared if row.kind == "enrolled"))
     clear(probes, cleared)
     check_crl_updates()
     for row in MATRIX:

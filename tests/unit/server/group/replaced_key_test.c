@@ -18,7 +18,8 @@ static void enrol(struct network *n, size_t site, const char *secret)
     const struct prefix peer = {n->sites[site].config.local.addr, 32};
     struct command set = {.type = CMD_ENROL_SET, .time_ms = rig_wall(rig)};
     struct command used = {.type = CMD_ENROL_USED, .time_ms = rig_wall(rig)};
-    set.u.enrol_set = (struct cmd_enrol_set){peer, .enrolment = {.group_id = 1, .expires_ms = set.time_ms + 1}};
+    set.u.enrol_set =
+        (struct cmd_enrol_set){peer, .enrolment = {.group_id = 1, .expires_ms = set.time_ms + 1}};
     used.u.enrol_used = (struct cmd_enrol_used){peer, .psk = seal_key(rig, peer, secret).psk};
     rig_apply(rig, &set, NULL, NULL);
     rig_apply(rig, &used, NULL, NULL);
