@@ -44,7 +44,8 @@ struct holders_record {
     uint64_t withdrawn_ms; /* the latest withdrawal of any kind; 0: none */
     bool seqs_unknown;     /* They may also have seen sequence numbers that are not recorded. */
     bool only_suspected;   /* They are unknown, but nothing shows that an unrecorded party has the KEK. */
-    bool may_have_replaced_key; /* A secret was replaced while they were unknown; from OLD_CREDENTIALS_LEVEL on. */
+    bool
+        may_have_replaced_key; /* A secret was replaced while they were unknown; from OLD_CREDENTIALS_LEVEL on. */
 };
 void holders_record_encode(struct writer *w, const struct holders_record *r);
 err_t holders_record_decode(struct holders_record *out, struct bytes row);

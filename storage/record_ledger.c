@@ -4,7 +4,7 @@
 
 static void codec_withdrawal(struct codec *c, struct withdrawal *entry)
 {
-    codec_enum(c, &entry->kind, WITHDRAWN_GROUP_KEYS);
+    codec_enum(c, &entry->kind, WITHDRAWN_LISTED);
     codec_u64(c, &entry->version);
     if (codec_present(c, entry->group_id != BAR_ALL_GROUPS))
         codec_u32(c, &entry->group_id);
@@ -38,6 +38,7 @@ static void codec_group(struct codec *c, struct ledger_group *group)
     codec_u64(c, &group->acl_version);
     codec_u64(c, &group->merged_version);
     codec_u64(c, &group->contact_ms);
+    codec_u64(c, &group->handover_ms);
     codec_u64(c, &group->left_encrypt_ms);
     codec_bool(c, &group->is_unconfirmed);
 }

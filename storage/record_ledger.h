@@ -17,6 +17,7 @@ enum withdrawal_kind {
     WITHDRAWN_KEY = 3,         /* The pre-shared key for 'peer' was deleted or replaced. */
     WITHDRAWN_CERTIFICATE = 4, /* The certificate with 'mark' is no longer accepted. */
     WITHDRAWN_GROUP_KEYS = 5,  /* The group was reset to exclude holders that it cannot name. */
+    WITHDRAWN_LISTED = 6, /* A CRL has listed the certificate with 'mark', which may not be a router's. */
 };
 
 struct withdrawal {
@@ -33,10 +34,12 @@ bool withdrawal_next(struct reader *r, struct withdrawal *out);
 
 struct ledger_group {
     uint32_t group_id;
-    /* A receipt can raise the mode, or extend the ACL, only if its version is higher than these. */
+    /* When an operator created the group, or last weakened its mode and its ACL. A receipt that is not newer
+     * cannot strengthen them. */
     uint64_t mode_version, acl_version;
     uint64_t merged_version;  /* of the group's newest receipt that was merged since the restore */
     uint64_t contact_ms;      /* when a member first asked to register after the restore; 0: not yet */
+    uint64_t handover_ms;     /* the same, or when a receipt was last merged */
     uint64_t left_encrypt_ms; /* 0: it encrypts, never did, or an operator has accepted its mode */
     bool is_unconfirmed;      /* It was restored, and may still lack later changes. */
 };

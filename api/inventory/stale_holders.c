@@ -55,8 +55,8 @@ static void add(struct stale_holders *s, const struct identity *identity)
 }
 
 /* Adds a holder to the summary, and returns whether its credential is replaced or expired. */
-static bool count_holder(struct stale_holders *s, const struct addr *addr, struct key_ref key, uint64_t cert_until_s,
-                         bool is_member)
+static bool count_holder(struct stale_holders *s, const struct addr *addr, struct key_ref key,
+                         uint64_t cert_until_s, bool is_member)
 {
     struct psk_record own_key;
     enum credential_age age = credential_age(key, cert_until_s, s->calendar_s);
@@ -76,8 +76,8 @@ static uint64_t reset_ms(const struct stale_holders *s)
     uint32_t level;
     if (s->is_reset_requested)
         return 0;
-    if (ks_rows_get(s->txn, TABLE_META, level_row_key(), &row) != E_OK || level_record_decode(&level, row) != E_OK ||
-        level < OLD_CREDENTIALS_LEVEL)
+    if (ks_rows_get(s->txn, TABLE_META, level_row_key(), &row) != E_OK ||
+        level_record_decode(&level, row) != E_OK || level < OLD_CREDENTIALS_LEVEL)
         return NEVER;
     return old_credentials_reset_ms(&s->old, s->previous_reset_ms);
 }

@@ -35,7 +35,8 @@ static void add_unconfirmed_groups(struct survey *s, const struct psk_record *ke
         return;
     for (size_t i = 0; i < s->group_count; i++) {
         const uint32_t id = s->groups[i]->record.id;
-        char reason[sizeof("its key has joined group , but its token was for another group") + GROUP_NAME_MAX];
+        char
+            reason[sizeof("its key has joined group , but its token was for another group") + GROUP_NAME_MAX];
         if (id == key->binding.token_group || !key_binding_has(&key->binding, id) ||
             lookup_barred(s->txn, id, &identity))
             continue;

@@ -270,7 +270,8 @@ json_t *view_coverage_losses(json_t *list, const json_t *group)
     list = append_regions(list, name, stops_label, stops);
     if (json_is_true(json_object_get(group, "accepts_cleartext")))
         return view_append(list, json_sprintf("group %s: %s", name, cleartext_line));
-    return json_array_size(stops) > 0 ? list : view_append(list, json_sprintf("group %s: %s", name, unproven_line));
+    return json_array_size(stops) > 0 ? list
+                                      : view_append(list, json_sprintf("group %s: %s", name, unproven_line));
 }
 
 json_t *view_coverage_warnings(json_t *list, const json_t *coverage)

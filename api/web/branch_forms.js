@@ -79,7 +79,7 @@ export const addBranch = () => ({
  * What an edit does to the access of the branch.
  * @param {Branch} branch @param {Settings} settings @param {boolean} readmits
  */
-function consequences({ identity, credential, groups }, settings, readmits) {
+function consequences({ credential, groups }, settings, readmits) {
     const left = groups.filter((name) => !settings.groups.includes(name));
     return [
         left.length > 0 && `The branch loses access to ${left.join(', ')}. If it holds their keys, the keys are replaced.`,

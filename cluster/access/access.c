@@ -108,7 +108,8 @@ static enum denial check_enrolment(const struct access_view *view, const struct 
 {
     const struct ks_psk *key = key_binding_find(view->state, claim);
     if (key != NULL && key->record.binding.count > 0)
-        return key_binding_has(&key->record.binding, view->group->record.id) ? DENIAL_NONE : DENIAL_OTHER_GROUP;
+        return key_binding_has(&key->record.binding, view->group->record.id) ? DENIAL_NONE
+                                                                             : DENIAL_OTHER_GROUP;
     /* A holder whose enrolled key was replaced or deleted is left to check_credential. */
     const bool had_own_key = claim->key.known && claim->key.bits == 8 * addr_len(claim->peer);
     const struct psk_record *own = had_own_key ? ks_psk_for_peer(view->state, claim->peer) : NULL;
@@ -134,8 +135,7 @@ bool access_may_narrow(const struct group_config *from, const struct group_confi
     size_t kept = 0;
     if (from->branches_only != to->branches_only || from->router_certificates != to->router_certificates ||
         from->protocol != to->protocol || from->require_ppk != to->require_ppk ||
-        from->enrolled_only != to->enrolled_only ||
-        (from->rule_count == 0 && to->rule_count != 0))
+        from->enrolled_only != to->enrolled_only || (from->rule_count == 0 && to->rule_count != 0))
         return true;
     for (size_t i = 0; i < to->rule_count && kept < from->rule_count; i++)
         kept += member_rule_equal(&from->rules[kept], &to->rules[i]);

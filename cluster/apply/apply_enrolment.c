@@ -45,7 +45,8 @@ static void bind_key(struct ks_apply *a, struct psk_record *key)
     const bool is_branch = ks_branch_find(a->state, &identity, &(struct branch_record){});
     for (size_t i = 0; i < key->binding.count && !is_branch; i++)
         if (key->binding.groups[i] != group_id && ks_state_group(a->state, key->binding.groups[i]) != NULL)
-            revoke_report(a, ks_state_mutable_group(a->state, key->binding.groups[i]), &(struct revoke_scope){});
+            revoke_report(a, ks_state_mutable_group(a->state, key->binding.groups[i]),
+                          &(struct revoke_scope){});
     key->binding = (struct key_binding){.count = 1, .groups = {group_id}};
 }
 

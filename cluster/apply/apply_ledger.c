@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "cluster/access/bar_edit.h"
+#include "cluster/access/certificate.h"
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/branch_change.h"
@@ -61,7 +62,7 @@ static err_t repeat_bar(struct ks_apply *a, uint32_t group_id, const struct with
     struct cmd_peer_barred c = {
         {group_id, entry->identity, "(restore)"}, entry->peer.addr, entry->mark, false};
     struct barred_record bar;
-    if (entry->kind == WITHDRAWN_CERTIFICATE) { /* Another router may have its name and address by now. */
+    if (entry->kind != WITHDRAWN_MEMBER) { /* Another router may have its name and address by now. */
         char name[sizeof("certificate-0123456789abcdef")];
         snprintf(name, sizeof(name), "certificate-%016" PRIx64, entry->mark);
         c.addr = (struct addr){};
@@ -84,6 +85,14 @@ static void discard_keys(struct ks_apply *a, struct ks_group *group)
     ks_write_group(a, group);
 }
 
+static bool is_on_a_crl(const struct ks_state *state, uint64_t mark)
+{
+    for (size_t i = 0; i < state->anchor_count; i++)
+        if (certificate_is_listed(&state->anchors[i]->record, mark, NULL))
+            return true;
+    return false;
+}
+
 /* A key of the policy has already been deleted by a revision (server/receipt/receipt_merge.c). */
 static err_t repeat(struct ks_apply *a, const struct withdrawal *entry)
 {
@@ -98,7 +107,8 @@ static err_t repeat(struct ks_apply *a, const struct withdrawal *entry)
         if (entry->kind == WITHDRAWN_ENDED ||
             (entry->group_id != BAR_ALL_GROUPS && entry->group_id != group->record.id))
             continue;
-        if (entry->kind == WITHDRAWN_MEMBER || entry->kind == WITHDRAWN_CERTIFICATE)
+        if (entry->kind == WITHDRAWN_MEMBER || entry->kind == WITHDRAWN_CERTIFICATE ||
+            (entry->kind == WITHDRAWN_LISTED && !is_on_a_crl(a->state, entry->mark)))
             err = repeat_bar(a, group->record.id, entry);
         discard_keys(a, group);
     }
@@ -200,9 +210,10 @@ err_t ks_apply_receipt_merged(struct ks_apply *a, const struct cmd_receipt_merge
     struct ledger_group *group = ks_ledger_group(a->state, c->group_id);
     if (group->contact_ms == 0)
         group->contact_ms = a->now_ms;
+    group->handover_ms = a->now_ms; /* A removed router may have come long before the others. */
     group->merged_version = MAX(group->merged_version, c->version);
-    group->mode_version = MAX(group->mode_version, c->version);
-    group->acl_version = MAX(group->acl_version, c->version);
+    group->mode_version = MAX(group->mode_version, c->mode_version);
+    group->acl_version = MAX(group->acl_version, c->acl_version);
     /* A receipt from before the backup says nothing about later changes. */
     if (c->version >= ledger->restored_version && !ledger_has_gap(ledger))
         group->is_unconfirmed = false;

@@ -11,8 +11,8 @@ enum { ENTRY_LEN = POLICY_FINGERPRINT_LEN, ENTRY_ID_LEN = ENTRY_LEN / 2 };
 struct bytes policy_file_fingerprint(const struct policy_file *record)
 {
     static const uint8_t zero_id[ENTRY_ID_LEN];
-    const bool has_revision =
-        record->fingerprints.len >= ENTRY_LEN && memcmp(record->fingerprints.data, zero_id, ENTRY_ID_LEN) == 0;
+    const bool has_revision = record->fingerprints.len >= ENTRY_LEN &&
+                              memcmp(record->fingerprints.data, zero_id, ENTRY_ID_LEN) == 0;
     return bytes_slice(record->fingerprints, has_revision ? ENTRY_LEN : 0, SIZE_MAX);
 }
 

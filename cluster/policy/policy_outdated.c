@@ -6,8 +6,8 @@
 #include "cluster/policy/policy_text.h"
 #include "cluster/state/ks_revision.h"
 
-err_t policy_outdated_check(const struct policy_history *history, const struct policy *proposed, uint64_t seen,
-                            char why[POLICY_TEXT_MAX])
+err_t policy_outdated_check(const struct policy_history *history, const struct policy *proposed,
+                            uint64_t seen, char why[POLICY_TEXT_MAX])
 {
     char text[POLICY_TEXT_MAX];
     struct policy_diff diff;

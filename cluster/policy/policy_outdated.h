@@ -8,8 +8,8 @@
 
 /* E_CONFIG if the proposed policy grants any access, and a withdrawal through the API after revision 'seen'
  * has left the history. why names the cause. Like the history, this can run on another thread. */
-err_t policy_outdated_check(const struct policy_history *history, const struct policy *proposed, uint64_t seen,
-                            char why[POLICY_TEXT_MAX]);
+err_t policy_outdated_check(const struct policy_history *history, const struct policy *proposed,
+                            uint64_t seen, char why[POLICY_TEXT_MAX]);
 /* Merges into each CA that the document trusts again its last CRLs from the history. */
 err_t policy_outdated_merge_crls(const struct ks_state *state, struct store *store, struct policy *proposed,
                                  struct crl_notes *notes);

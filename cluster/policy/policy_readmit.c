@@ -11,7 +11,7 @@
 #include "cluster/state/ks_psk.h"
 
 enum version { PAST, CURRENT, PROPOSED, VERSIONS };
-enum { COMPARISON_MAX = 1 << 26 };                    /* about a second of work */
+enum { COMPARISON_MAX = 1 << 26 };                                           /* about a second of work */
 enum { KEY_LOOKUP_COST = 16, DESCRIPTION_COST = 64, DECRYPTION_COST = 256 }; /* in comparisons */
 
 struct search {
@@ -533,6 +533,7 @@ err_t policy_readmit_list(const struct policy_history *history, struct store *st
     free(grants.items);
     if (err != E_LIMIT)
         return err;
-    policy_text_add(*out, "possibly access that is not listed, because the change is too large to check completely");
+    policy_text_add(
+        *out, "possibly access that is not listed, because the change is too large to check completely");
     return E_OK;
 }

@@ -28,8 +28,8 @@ struct policy_consent {
 struct policy_author {
     enum revision_origin origin;
     char name[POLICY_AUTHOR_MAX];
-    const struct audit_record *request;      /* of an API request, for its user and address; or NULL */
-    bool groups_only;                        /* The author's role may change nothing but groups. */
+    const struct audit_record *request; /* of an API request, for its user and address; or NULL */
+    bool groups_only;                   /* The author's role may change nothing but groups. */
     struct policy_consent consent;
     uint8_t change_id[POLICY_CHANGE_ID_LEN]; /* Optional; a change with this ID commits only once. */
     char summary[POLICY_TEXT_MAX]; /* Optional; it replaces the list of changes in log and history. */
@@ -37,17 +37,17 @@ struct policy_author {
 
 enum draft_outcome {
     DRAFT_PENDING,
-    DRAFT_ACCEPTED,        /* The draft was committed, changes nothing, or passed a dry run. */
-    DRAFT_UNKNOWN,         /* Quorum was lost, but the change may still commit. */
-    DRAFT_OUTDATED,        /* Another change was committed first. */
-    DRAFT_INTERRUPTED,     /* The policy changed between two steps. */
-    DRAFT_CONFLICT,        /* The merge failed. E_NOT_FOUND means that the base has left the history. */
-    DRAFT_OLD_BASE,        /* Its base is too old to tell whether it restores or keeps withdrawn access. */
-    DRAFT_READMITS,        /* It would restore withdrawn access without consent. */
-    DRAFT_UNCONFIRMED,     /* It would lose protection without consent. */
-    DRAFT_FORBIDDEN,       /* result.why names a section that the author may not change. */
-    DRAFT_INVALID,         /* result.why says why the cluster cannot adopt it. */
-    DRAFT_FAILED,          /* The server could not evaluate it; see result.err. */
+    DRAFT_ACCEPTED,    /* The draft was committed, changes nothing, or passed a dry run. */
+    DRAFT_UNKNOWN,     /* Quorum was lost, but the change may still commit. */
+    DRAFT_OUTDATED,    /* Another change was committed first. */
+    DRAFT_INTERRUPTED, /* The policy changed between two steps. */
+    DRAFT_CONFLICT,    /* The merge failed. E_NOT_FOUND means that the base has left the history. */
+    DRAFT_OLD_BASE,    /* Its base is too old to tell whether it restores or keeps withdrawn access. */
+    DRAFT_READMITS,    /* It would restore withdrawn access without consent. */
+    DRAFT_UNCONFIRMED, /* It would lose protection without consent. */
+    DRAFT_FORBIDDEN,   /* result.why names a section that the author may not change. */
+    DRAFT_INVALID,     /* result.why says why the cluster cannot adopt it. */
+    DRAFT_FAILED,      /* The server could not evaluate it; see result.err. */
 };
 
 struct policy_draft;

@@ -9,7 +9,8 @@
 
 static bool is_exempt(const struct policy_draft *draft)
 {
-    return draft->author.origin == POLICY_BY_UPSTREAM || policy_draft_find_earlier(draft) != NULL;
+    return draft->author.origin == POLICY_BY_UPSTREAM || draft->author.origin == POLICY_BY_RESTORE ||
+           policy_draft_find_earlier(draft) != NULL;
 }
 
 /* ---- restored access ---- */

@@ -16,6 +16,7 @@ err_t policy_load_config(struct core *core, const struct ksd_config *config, siz
                          struct policy **out, char why[POLICY_TEXT_MAX]);
 /* Completes a document that policy_load_config has built. A group that omits its timers keeps those that the cluster
  * has for it, and a new one gets a reserve of 12 hours. Can be repeated after the cluster has changed. */
-void policy_load_timers(const struct ks_state *state, const struct ksd_config *config, struct policy *document);
+void policy_load_timers(const struct ks_state *state, const struct ksd_config *config,
+                        struct policy *document);
 
 #endif

@@ -41,6 +41,7 @@ err_t receipt_body_seal(struct receipt *out, struct core *core, const struct ks_
     const struct ks_state *state = core_state(core);
     const struct group_config *config = &group->record.config;
     const struct receipt_header header = receipt_current_header(state);
+    const struct ledger_group known = ledger_group_of(&state->ledger, group->record.id);
     uint8_t plaintext[PLAINTEXT_MAX];
     struct writer head = writer_over(out->data, RECEIPT_HEADER_LEN);
     struct writer w = writer_over(plaintext, sizeof(plaintext));
@@ -51,6 +52,8 @@ err_t receipt_body_seal(struct receipt *out, struct core *core, const struct ks_
     identity_encode(&w, &config->identity);
     write_u8(&w, (uint8_t)config->mode);
     selector_list_write(&w, config->selectors, config->selector_count);
+    write_u64(&w, known.mode_version);
+    write_u64(&w, known.acl_version);
     write_withdrawals(&w, &state->ledger);
     err_t err = writer_end(&w);
     if (err == E_OK)
@@ -84,6 +87,8 @@ err_t receipt_body_open(struct receipt_body *out, struct core *core, struct byte
     identity_decode(&r, &out->group);
     out->mode = read_u8(&r);
     out->acl_count = selector_list_read(&r, out->acl, POLICY_SELECTOR_MAX);
+    out->mode_version = read_u64(&r);
+    out->acl_version = read_u64(&r);
     out->forgotten_version = read_u64(&r);
     out->withdrawals = read_rest(&r);
     return reader_end(&r);

@@ -1,6 +1,7 @@
 /* receipt_body.h - the contents of a receipt (proto/group/receipt.h):
  *
- *   member | group identity | mode (1) | ACL | forgotten version (8) | withdrawals, oldest first
+ *   member | group identity | mode (1) | ACL | mode version (8) | ACL version (8) | forgotten version (8) |
+ *   withdrawals, oldest first
  *
  * The withdrawals are those of all groups, so that any agent can repair the cluster. The body is therefore
  * encrypted, with the header as associated data. */
@@ -11,7 +12,7 @@
 #include "server/core/context.h"
 
 struct receipt_body {
-    uint64_t version, forgotten_version;
+    uint64_t version, mode_version, acl_version, forgotten_version; /* storage/record_ledger.h */
     struct identity member, group;
     enum group_mode mode;
     struct selector acl[POLICY_SELECTOR_MAX];

@@ -17,12 +17,32 @@ static size_t count_lacking(const struct ledger_record *ledger, const struct rec
     return count;
 }
 
+/* A removed router could present an old receipt, so a receipt never takes protection away. Its version does not
+ * supersede lower ones either: it may be from an earlier restore, which had not merged those. */
+static bool raises_mode(const struct receipt_body *body, const struct group_config *config,
+                        struct ledger_group known)
+{
+    return body->version > known.mode_version && body->mode < config->mode;
+}
+
+static bool extends_acl(const struct receipt_body *body, const struct group_config *config,
+                        struct ledger_group known)
+{
+    return body->version > known.acl_version &&
+           !coverage_includes((struct coverage_acl){config->selectors, config->selector_count},
+                              (struct coverage_acl){body->acl, body->acl_count});
+}
+
 bool receipt_merge_is_needed(const struct ks_state *state, const struct receipt_body *body)
 {
     const struct ledger_record *ledger = &state->ledger;
     const struct ks_group *group = ks_state_group_by_identity(state, &body->group);
-    if (group != NULL && body->version > ledger_group_of(ledger, group->record.id).merged_version)
-        return true;
+    if (group != NULL) {
+        const struct ledger_group known = ledger_group_of(ledger, group->record.id);
+        if (body->version > known.merged_version || raises_mode(body, &group->record.config, known) ||
+            extends_acl(body, &group->record.config, known))
+            return true;
+    }
     return body->version > ledger->merged_version || count_lacking(ledger, body) != 0;
 }
 
@@ -62,24 +82,25 @@ static void merge_withdrawals(struct core *core, const struct receipt_body *body
     propose(core, (struct cmd_receipt_merged){.group_id = group != NULL ? group->record.id : 0,
                                               .version = body->version,
                                               .forgotten_version = body->forgotten_version,
+                                              .mode_version = body->mode_version,
+                                              .acl_version = body->acl_version,
                                               .withdrawals = body->withdrawals});
 }
 
 /* ---- The revision ---- */
 
-/* A removed router could present an old receipt, so a receipt never takes protection away. Returns false if the
- * combined ACL would be too long. */
+/* Returns false if the combined ACL would be too long. */
 static bool strengthen(struct group_config *config, struct ledger_group known,
                        const struct receipt_body *body, bool *out_changed)
 {
     struct selector combined[POLICY_SELECTOR_MAX];
     const struct coverage_acl own = {config->selectors, config->selector_count};
     const struct coverage_acl later = {body->acl, body->acl_count};
-    if (body->version > known.mode_version && body->mode < config->mode) {
+    if (raises_mode(body, config, known)) {
         config->mode = body->mode;
         *out_changed = true;
     }
-    if (body->version <= known.acl_version || coverage_includes(own, later))
+    if (!extends_acl(body, config, known))
         return true;
     const size_t count = coverage_union(combined, later, own);
     memcpy(config->selectors, combined, count * sizeof(combined[0]));

@@ -13,7 +13,8 @@ enum { HISTORY_DEFAULT = 64, HISTORY_MAX = 1024 };
 static const char *const show_names[] = {"as", NULL};
 static const char *const diff_names[] = {"from", "to", NULL};
 static const char *const history_names[] = {"limit", NULL};
-static const char *const change_names[] = {"dry_run", "author", "act", "previewed", "confirm", "readmit", NULL};
+static const char *const change_names[] = {"dry_run", "author",  "act", "previewed",
+                                           "confirm", "readmit", NULL};
 
 static void read_group(struct op *op, const char *name)
 {

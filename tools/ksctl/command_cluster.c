@@ -102,7 +102,8 @@ static enum exit_code reload(struct ksctl *k, json_t **out)
         if (parameters[0] != '\0')
             snprintf(query, sizeof(query), "?%s", parameters + 1);
         json_decref(*out);
-        code = client_send(k->client, (struct client_request){PATH_reload, .query = query, .quiet = true}, out);
+        code =
+            client_send(k->client, (struct client_request){PATH_reload, .query = query, .quiet = true}, out);
     } while (code == EXIT_REFUSED && consent_ask(k, *out, &consent));
     if (code == EXIT_REFUSED && *out != NULL)
         client_explain(k->client, *out);

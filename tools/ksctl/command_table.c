@@ -127,11 +127,10 @@ static const struct command tech_commands[] = {
 const struct command *command_at(size_t index)
 {
     static const struct command *const tables[] = {
-        gdoi_commands,    status_commands,  tech_commands,   server_commands,
-        keys_commands,    branch_commands,  member_commands, accept_commands,
-        cluster_commands, policy_commands,  access_commands, upstream_commands,
-        trace_commands,   explain_commands, path_commands,   follow_commands,
-        group_commands};
+        gdoi_commands,   status_commands,   tech_commands,   server_commands,  keys_commands,
+        branch_commands, member_commands,   accept_commands, cluster_commands, policy_commands,
+        access_commands, upstream_commands, trace_commands,  explain_commands, path_commands,
+        follow_commands, group_commands};
     for (size_t i = 0; i < ARRAY_LEN(tables); i++)
         for (const struct command *command = tables[i]; command->words != NULL; command++)
             if (index-- == 0)

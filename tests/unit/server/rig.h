@@ -11,6 +11,7 @@
 #include "cluster/apply/ks_apply.h"
 #include "cluster/keys/timing.h"
 #include "server/core/core.h"
+#include "server/policy/file_policy.h"
 #ifdef RIG_PLAIN /* a fuzz target: no cmocka, no failing allocations; a broken promise aborts */
 #define assert_true(x) ((x) ? (void)0 : abort())
 #define assert_false(x) assert_true(!(x))
@@ -495,8 +496,7 @@ static inline err_t rig_rekey(struct rig *rig)
     return core_ask_keys(rig->core, "G1", &(struct core_key_request){.what = REQUEST_REKEY}, NULL, NULL);
 }
 
-/* Loads the edited configuration, as SIGHUP does. */
-/* As "ksctl reload --yes". */
+/* Loads the edited configuration, as "ksctl reload --yes" does. */
 static inline void rig_reload(struct rig *rig)
 {
     core_configure(rig->core, &rig->config);

@@ -22,8 +22,8 @@ struct grant {
     int item;
     uint64_t granted, withdrawn; /* the item's values */
     struct party *party;
-    int withdrawn_by;           /* BY_API, or the server whose file did it */
-    uint64_t withdrawn_in;      /* a revision */
+    int withdrawn_by;      /* BY_API, or the server whose file did it */
+    uint64_t withdrawn_in; /* a revision */
 };
 
 struct version {
@@ -285,7 +285,8 @@ static void load(struct files *f, struct sim_server *s, struct version version, 
     if (!by_restart) {
         const bool is_careless = w->sim->plant == PLANT_NEW_FILE; /* Every reload has --readmit. */
         core_configure(s->core, &s->config);
-        file_policy_set_consent(s->core, (struct policy_consent){.readmit = file->may_readmit || is_careless});
+        file_policy_set_consent(s->core,
+                                (struct policy_consent){.readmit = file->may_readmit || is_careless});
         shell_turn_soon(s);
     }
     if (w->isolated_server >= 0) {

@@ -46,8 +46,7 @@ static void the_fingerprint_of_a_file_is_replicated(void **state)
     assert_int_equal(stored->loaded_ms, ks->now_ms);
     assert_memory_equal(stored->digest, digest, sizeof(digest));
     assert_int_equal(stored->fingerprints.len, (RELEASED_SETTING_ENTRIES + 4) * POLICY_FINGERPRINT_LEN);
-    assert_ok(
-        policy_file_commit(&port, &(struct policy_file){.revision = 8}, file, save_apply_result, ks));
+    assert_ok(policy_file_commit(&port, &(struct policy_file){.revision = 8}, file, save_apply_result, ks));
     assert_int_equal(ks->state.policy.file_count, 1);
     assert_false(ks_revision_file_of(&ks->state, this_node)->refused);
     policy_free(file);

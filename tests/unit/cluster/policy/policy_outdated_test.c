@@ -155,7 +155,8 @@ static void a_deleted_anchor_returns_only_deliberately_and_with_its_last_crl(voi
     assert_ok(policy_make_current(&maker, &current));
     const struct policy_history history = policy_history_of(&maker, current);
     for (uint64_t known_revision = 1; known_revision <= removal; known_revision++)
-        assert_err(check_since(ks, history, &proposed, known_revision), known_revision < removal ? E_CONFIG : E_OK);
+        assert_err(check_since(ks, history, &proposed, known_revision),
+                   known_revision < removal ? E_CONFIG : E_OK);
     policy_free(current);
     pki_close(&router);
     pki_close(&ca);

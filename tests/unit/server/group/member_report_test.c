@@ -1,5 +1,6 @@
 /* Reports of members: the answer says whether they are up to date. */
 #include "proto/group/member_report.h"
+#include "proto/group/receipt.h"
 #include "proto/group/rekey_bundle.h"
 #include "proto/ike/informational.h"
 #include "server/group/group_internal.h"
@@ -29,6 +30,28 @@ static void tell(struct rig *rig, const struct rig_member *m, const struct membe
     rig_settle(rig);
 }
 
+/* A receipt directly follows the answer, if it is new to the member. */
+static void acknowledge_receipt(struct rig *rig, struct rig_member *m)
+{
+    uint8_t plain[ISAKMP_MESSAGE_MAX], buf[ISAKMP_MESSAGE_MAX];
+    struct writer w = writer_over(buf, sizeof(buf));
+    struct isakmp_header header;
+    struct informational info;
+    struct bytes body;
+    size_t at = 0;
+    while (at < rig->wire_count && !endpoint_equal(&rig->wire[at].path.peer, &m->at))
+        at++;
+    if (at == rig->wire_count ||
+        isakmp_header_decode(&header, &body, (struct bytes){rig->wire[at].data, rig->wire[at].len}) != E_OK ||
+        header.exchange != EXCHANGE_INFORMATIONAL ||
+        informational_open(&m->sa, &header, body, plain, &info) != E_OK || info.notify_type != NOTIFY_RECEIPT)
+        return;
+    assert_true(member_get(rig, m));
+    assert_ok(informational_notify(&m->sa, ++message_id, NOTIFY_RECEIPT,
+                                   bytes_slice(info.data, 0, RECEIPT_HEADER_LEN), &w));
+    rig_in(rig, &m->at, writer_bytes(&w));
+}
+
 /* False: there was none. */
 static bool answered(struct rig *rig, struct rig_member *m, struct report_answer *out)
 {
@@ -42,6 +65,7 @@ static bool answered(struct rig *rig, struct rig_member *m, struct report_answer
     assert_ok(informational_open(&m->sa, &header, body, plain, &info));
     assert_int_equal(info.notify_type, NOTIFY_REPORT_ANSWER);
     assert_ok(report_answer_decode(out, info.data));
+    acknowledge_receipt(rig, m);
     return true;
 }
 

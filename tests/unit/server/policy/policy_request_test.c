@@ -329,8 +329,9 @@ static void a_group_whose_only_member_was_evicted_still_needs_confirmation(void 
     expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'members': ['10.9.0.1']}"), 200, "");
     rig_pass(rig, 600000);
     assert_int_equal(rig_g1(rig)->members.count + rig_g1(rig)->former.count + rig_g1(rig)->absent.count, 0);
-    expect_reply(send_input(rig, (struct policy_input){.verb = POLICY_PATCH, .group = "G1"}, "{'mode': 'passive'}"),
-                 409, "confirmation-required");
+    expect_reply(
+        send_input(rig, (struct policy_input){.verb = POLICY_PATCH, .group = "G1"}, "{'mode': 'passive'}"),
+        409, "confirmation-required");
     free_with_store(rig, dir);
 }
 
@@ -354,14 +355,15 @@ static void restoring_access_needs_readmit_whatever_the_base(void **state)
         struct policy_input input = rows[i].input;
         input.author.consent.confirm = true;
         expect_reply(send_request(rig, POLICY_PATCH, "", both), 200, "\"revision\": 3");
-        expect_reply(send_request(rig, POLICY_PATCH, "", "{'psk': {'10.9.0.1': null, '10.9.0.2': null}}"), 200,
-                     "\"revision\": 4");
+        expect_reply(send_request(rig, POLICY_PATCH, "", "{'psk': {'10.9.0.1': null, '10.9.0.2': null}}"),
+                     200, "\"revision\": 4");
         expect_reply(send_input(rig, input, rows[i].body), 409, "readmission-required");
         expect_reply(send_input(rig, input, rows[i].body), 409, "deleted pre-shared key for 10.9.0.1/32");
         expect_reply(send_input(rig, input, rows[i].body), 409, "deleted pre-shared key for 10.9.0.2/32");
         input.dry_run = true;
         expect_reply(send_input(rig, input, rows[i].body), 200, "\"restores\": [\"deleted pre-shared key");
-        expect_reply(send_request(rig, POLICY_PATCH, "", "{" ADD_KEY("10.9.0.3") "}"), 200, "\"revision\": 5");
+        expect_reply(send_request(rig, POLICY_PATCH, "", "{" ADD_KEY("10.9.0.3") "}"), 200,
+                     "\"revision\": 5");
         input.dry_run = false;
         input.match = 5;
         input.author.consent = (struct policy_consent){.readmit = true};
@@ -376,7 +378,8 @@ static void undoing_a_wider_member_list_readmits_nobody(void **state)
     char dir[] = "/tmp/policy-request-XXXXXX";
     struct rig *rig = bootstrap_with_store(dir);
     struct policy_input widen = {.verb = POLICY_PATCH, .group = "G1", .author.consent.readmit = true};
-    expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'members': ['10.1.13.0/24']}"), 200, "\"revision\": 3");
+    expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'members': ['10.1.13.0/24']}"), 200,
+                 "\"revision\": 3");
     expect_reply(send_input(rig, widen, "{'members': ['10.1.0.0/16']}"), 200, "\"revision\": 4");
     expect_reply(send_input(rig, (struct policy_input){.verb = POLICY_UNDO, .revision = 4}, "{}"), 200,
                  "\"revision\": 5");
@@ -388,7 +391,8 @@ static void a_file_raises_the_mode_but_never_lowers_it(void **state)
     (void)state;
     struct rig *rig = bootstrap();
     const struct policy_input input = {.verb = POLICY_PUT, .has_match = true, .author.consent = {true, true}};
-    expect_reply(send_input(rig, input, G1_FILE("mode = \\'passive\\';")), 200, "mode passive in the file is ignored");
+    expect_reply(send_input(rig, input, G1_FILE("mode = \\'passive\\';")), 200,
+                 "mode passive in the file is ignored");
     assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_ENCRYPT);
     expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'mode': 'receive-only'}"), 200, "\"changed\": true");
     expect_reply(send_input(rig, input, G1_FILE("mode = \\'passive\\';")), 200, "\"changed\": true");
@@ -639,8 +643,8 @@ static void a_new_group_gets_a_reserve_unless_it_sets_a_timer_or_serves_routers(
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         snprintf(name, sizeof(name), "N%zu", i);
         snprintf(body, sizeof(body),
-                 "{'groups': {'%s': {'identity': %zu, 'server_address': '10.1.11.2', 'policy': [{}], %s}}}", name,
-                 100 + i, rows[i].setting);
+                 "{'groups': {'%s': {'identity': %zu, 'server_address': '10.1.11.2', 'policy': [{}], %s}}}",
+                 name, 100 + i, rows[i].setting);
         expect_reply(send_request(rig, POLICY_PATCH, "", body), 200, "added");
         const struct group_config *stored = &ks_state_group_by_name(&rig->state, name)->record.config;
         assert_int_equal(stored->reserve_s, rows[i].reserve_s);

@@ -130,7 +130,8 @@ static inline bool load_file(struct server *server, enum action action)
         core_ready(rig->core, true);
     } else {
         core_configure(rig->core, &rig->config);
-        file_policy_set_consent(rig->core, (struct policy_consent){.confirm = true, .readmit = server->readmits});
+        file_policy_set_consent(rig->core,
+                                (struct policy_consent){.confirm = true, .readmit = server->readmits});
     }
     rig_pass(rig, STEP_DURATION_MS);
     config_free(server->parsed);

@@ -1,0 +1,370 @@
+/* A restored cluster learns from receipts what happened after its backup.
+ *
+ * Each test has two clusters with the same past. One plays the lost cluster, which changes further and issues the
+ * receipts. The other is the backup. Site n has the address 10.1.14.n, and the key of that /24. */
+#include "cluster/access/bars.h"
+#include "cluster/apply/ks_restore.h"
+#include "cluster/state/ks_psk.h"
+#include "proto/group/coverage.h"
+#include "server/receipt/receipts.h"
+#include "server/succession/handover.h"
+#include "tests/lib/seeded.h"
+#include "tests/unit/server/member.h"
+
+enum { SITE_COUNT = 4, PATIENCE_S = 20 };
+
+struct scene {
+    struct rig *lost, *backup;
+};
+
+static const struct receipt no_receipt;
+
+static struct rig *new_cluster(uint32_t level)
+{
+    struct rig *rig = rig_new_at(level);
+    rig->groups[0].mode = GROUP_MODE_RECEIVE_ONLY;
+    core_ready(rig->core, true);
+    rig_pass(rig, 2000);
+    for (uint8_t n = 1; n <= SITE_COUNT; n++) {
+        struct rig_member *m = malloc(sizeof(*m));
+        member_register(rig, m, 14, n);
+        member_close(m);
+        free(m);
+    }
+    rig_pass(rig, 1000);
+    return rig;
+}
+
+static int setup_at(void **state, uint32_t level)
+{
+    struct scene *s = malloc(sizeof(*s));
+    *s = (struct scene){new_cluster(level), new_cluster(level)};
+    rig_pass(s->lost, 1000);
+    *state = s;
+    return 0;
+}
+
+static int setup(void **state)
+{
+    return setup_at(state, CLUSTER_LEVEL);
+}
+
+static int setup_previous_release(void **state)
+{
+    return setup_at(state, RECEIPTS_LEVEL - 1);
+}
+
+static int teardown(void **state)
+{
+    struct scene *s = *state;
+    rig_free(s->lost);
+    rig_free(s->backup);
+    free(s);
+    return 0;
+}
+
+static struct group_peer site(const struct rig *rig, uint8_t n)
+{
+    const struct addr addr = addr_v4(10, 1, 14, n);
+    return (struct group_peer){.claimed = identity_from_addr(&addr),
+                               .identity = identity_from_addr(&addr),
+                               .endpoint = {addr, GDOI_PORT},
+                               .proof = PROOF_PSK,
+                               .proof_tag = ks_claim_tag(&rig->state, PROOF_PSK, &addr),
+                               .level = PEER_LEVEL};
+}
+
+static bool issue(struct receipt *out, struct rig *rig, uint8_t n)
+{
+    const struct group_peer peer = site(rig, n);
+    return receipts_issue(out, rig->core, &peer, &rig_g1(rig)->record.config.identity, 0);
+}
+
+static struct receipt receipt_of(struct rig *rig, uint8_t n)
+{
+    struct receipt receipt;
+    assert_true(issue(&receipt, rig, n));
+    return receipt;
+}
+
+static void apply(struct rig *rig, struct command command)
+{
+    command.time_ms = rig_wall(rig);
+    rig_apply(rig, &command, NULL, NULL);
+    rig_pass(rig, 10);
+}
+
+static void bar(struct rig *rig, uint8_t n)
+{
+    apply(rig, (struct command){.type = CMD_MEMBER_BARRED,
+                                .u.member_barred = {rig_g1(rig)->record.id, site(rig, n).identity, "test"}});
+}
+
+/* A file cannot lower the mode, so this applies a confirmed request. */
+static void configure(struct rig *rig, enum group_mode mode, const char *network)
+{
+    struct group_config config = rig_g1(rig)->record.config;
+    const size_t revisions = rig->state.policy.revision_count;
+    config.mode = mode;
+    assert_ok(prefix_parse(&config.selectors[0].src, network));
+    config.selectors[0].dst = config.selectors[0].src;
+    config.selector_count = 1;
+    rig->state.policy.revision_count = 0; /* Otherwise only a revision could change the group. */
+    apply(rig, (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &config});
+    rig->state.policy.revision_count = revisions;
+}
+
+static struct rig *restore(struct scene *s)
+{
+    struct rig *rig = s->backup;
+    struct wrap_key key = {.version = 1, .key.len = KEYWRAP_KEY_LEN, .key.data = {9}};
+    rig_kill_core(rig);
+    assert_ok(ks_restore(&rig->state, &rig->wrap, &key, &rig->rng));
+    rig->wrap = key;
+    rig->mono_ms = s->lost->mono_ms + 1000;
+    rig->config.has_groups = rig->config.has_psks = false; /* The policy comes from the backup alone. */
+    struct command elect = {.type = CMD_ELECT, .time_ms = rig_wall(rig)};
+    elect.u.elect.epoch = rig->state.cluster.coop_epoch + 1;
+    memcpy(elect.u.elect.primary_id, rig->node_id, NODE_ID_LEN);
+    rig_apply(rig, &elect, NULL, NULL);
+    if (rig->state.level < CLUSTER_LEVEL)
+        rig_upgrade(rig, CLUSTER_LEVEL);
+    rig_open_core(rig);
+    core_ready(rig->core, true);
+    rig_pass(rig, 1000);
+    return rig;
+}
+
+/* Repeats the request once a second until it no longer has to wait, and returns whether it is granted. */
+static bool is_served(struct rig *rig, uint8_t n, const struct receipt *receipt)
+{
+    const struct identity wanted = rig_g1(rig)->record.config.identity;
+    struct group_peer peer = site(rig, n);
+    struct admit_offer offer;
+    struct group_policy policy = {};
+    for (int waited_s = 0; receipts_check(rig->core, &peer, &wanted,
+                                          (struct bytes){receipt->data, receipt->len}) == RECEIPT_WAIT;
+         waited_s++) {
+        assert_in_range(waited_s, 0, PATIENCE_S);
+        rig_pass(rig, 1000);
+    }
+    const enum admit_result result = admit_begin(rig->core, &peer, &wanted, &offer, &policy);
+    group_policy_close(&policy);
+    return result == ADMIT_GRANTED;
+}
+
+static bool protects(const struct rig *rig, const char *network)
+{
+    const struct group_config *config = &rig_g1(rig)->record.config;
+    struct selector wanted = {};
+    assert_ok(prefix_parse(&wanted.src, network));
+    wanted.dst = wanted.src;
+    return coverage_includes((struct coverage_acl){config->selectors, config->selector_count},
+                             (struct coverage_acl){&wanted, 1});
+}
+
+static struct ledger_group ledger_of(const struct rig *rig)
+{
+    return ledger_group_of(&rig->state.ledger, rig_g1(rig)->record.id);
+}
+
+static void one_receipt_brings_back_the_mode_the_acl_and_the_bars(void **state)
+{
+    struct scene *s = *state;
+    configure(s->lost, GROUP_MODE_ENCRYPT, "172.16.0.0/12");
+    bar(s->lost, 3);
+    bar(s->lost, 9); /* It has never registered. */
+    const struct receipt receipt = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    const uint32_t generation = rig_g1(rig)->record.generation;
+    assert_true(ledger_of(rig).is_unconfirmed);
+    assert_true(is_served(rig, 1, &receipt));
+    assert_false(ledger_of(rig).is_unconfirmed);
+    assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_ENCRYPT);
+    assert_true(protects(rig, "172.16.0.0/12"));
+    assert_true(
+        protects(rig, "192.168.0.0/16")); /* The lost cluster had dropped it, but an ACL never shrinks. */
+    assert_true(rig_g1(rig)->record.generation > generation);
+    assert_false(is_served(rig, 3, &no_receipt));
+    assert_false(is_served(rig, 9, &no_receipt));
+    assert_true(is_served(rig, 4, &no_receipt));
+}
+
+static void the_bars_from_before_the_upgrade_are_in_the_receipts(void **state)
+{
+    struct scene *s = *state;
+    bar(s->lost, 3);
+    assert_false(issue(&(struct receipt){}, s->lost, 1));
+    rig_upgrade(s->lost, CLUSTER_LEVEL);
+    const struct receipt receipt = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 1, &receipt));
+    assert_false(ledger_of(rig).is_unconfirmed);
+    assert_false(is_served(rig, 3, &no_receipt));
+    assert_true(is_served(rig, 4, &no_receipt));
+}
+
+static void a_replaced_key_of_the_policy_is_deleted(void **state)
+{
+    struct scene *s = *state;
+    assert_ok(secret_set(&s->lost->psks[0].secret, bytes_of_text("another long random secret")));
+    rig_reload(s->lost);
+    const struct receipt receipt = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_non_null(ks_psk_find(&rig->state, &rig->psks[0].peer));
+    assert_true(is_served(rig, 1, &receipt));
+    assert_null(ks_psk_find(&rig->state, &rig->psks[0].peer));
+    assert_non_null(ks_psk_find(&rig->state, &rig->psks[1].peer));
+}
+
+static void a_barred_router_gets_no_receipt(void **state)
+{
+    struct scene *s = *state;
+    bar(s->lost, 3);
+    assert_false(issue(&(struct receipt){}, s->lost, 3));
+}
+
+static void an_old_receipt_does_not_undo_a_later_decision(void **state)
+{
+    struct scene *s = *state;
+    configure(s->lost, GROUP_MODE_ENCRYPT, "192.168.0.0/16");
+    const struct receipt old = receipt_of(s->lost, 4);
+    configure(s->lost, GROUP_MODE_PASSIVE, "192.168.0.0/16");
+    assert_int_not_equal(ledger_of(s->lost).left_encrypt_ms, 0);
+    const struct receipt current = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 1, &current));
+    assert_true(is_served(rig, 4, &old));
+    assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_PASSIVE);
+}
+
+static void a_receipt_never_lowers_the_mode(void **state)
+{
+    struct scene *s = *state;
+    configure(s->backup, GROUP_MODE_ENCRYPT, "192.168.0.0/16");
+    bar(s->lost, 3);
+    const struct receipt receipt = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 1, &receipt));
+    assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_ENCRYPT);
+}
+
+static void a_receipt_with_any_bit_changed_counts_as_none(void **state)
+{
+    struct scene *s = *state;
+    configure(s->lost, GROUP_MODE_ENCRYPT, "172.16.0.0/12");
+    struct receipt receipt = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    for (size_t bit = 0; bit < 8 * receipt.len; bit++) {
+        receipt.data[bit / 8] ^= 1U << bit % 8;
+        assert_true(is_served(rig, 1, &receipt));
+        receipt.data[bit / 8] ^= 1U << bit % 8;
+    }
+    assert_true(ledger_of(rig).is_unconfirmed);
+    assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_RECEIVE_ONLY);
+}
+
+static void the_handover_starts_again_when_the_first_current_agent_arrives(void **state)
+{
+    struct scene *s = *state;
+    const struct receipt old = receipt_of(s->lost, 3);
+    bar(s->lost, 3);
+    const struct receipt current = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 3, &old));
+    rig_pass(rig, 60000);
+    assert_int_equal(handover_left_ms(rig->core, rig_g1(rig)), 0);
+    assert_true(is_served(rig, 1, &current));
+    assert_true(handover_left_ms(rig->core, rig_g1(rig)) > 15000);
+    assert_false(is_served(rig, 3, &old));
+}
+
+static void after_forgotten_withdrawals_only_a_recent_receipt_admits(void **state)
+{
+    struct scene *s = *state;
+    const struct receipt removed = receipt_of(s->lost, 3), offline = receipt_of(s->lost, 4);
+    bar(s->lost, 3);
+    const struct receipt second = receipt_of(s->lost, 2);
+    for (int n = 0; n < LEDGER_WITHDRAWAL_MAX; n++)
+        bar(s->lost, (uint8_t)(100 + n));
+    const struct receipt first = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 1, &first));
+    assert_true(is_served(rig, 2, &second));
+    assert_false(is_served(rig, 3, &removed));
+    assert_false(is_served(rig, 3, &first)); /* A receipt speaks only for its owner. */
+    assert_false(is_served(rig, 4, &offline));
+    assert_true(ledger_of(rig).is_unconfirmed);
+
+    struct command accept = {.type = CMD_GROUP_ACCEPTED, .u.group_accepted = {rig_g1(rig)->record.id, false}};
+    apply(rig, accept);
+    assert_false(ledger_of(rig).is_unconfirmed);
+    assert_false(is_served(rig, 4, &offline));
+    accept.u.group_accepted.readmit = true;
+    apply(rig, accept);
+    assert_true(is_served(rig, 4, &offline));
+    assert_false(is_served(rig, 100, &no_receipt));
+}
+
+/* ---- The union of two ACLs, compared with a first match for every packet of a small space ---- */
+
+static struct selector draw_entry(void)
+{
+    struct selector entry = {.protocol = (uint8_t)seeded_below(3), .deny = seeded_below(3) == 0};
+    for (int side = 0; side < 2; side++) {
+        const struct addr addr = addr_v4((uint8_t)(seeded_below(4) << 6), 0, 0, 0);
+        *(side == 0 ? &entry.src : &entry.dst) = ks_psk_prefix(&addr, (unsigned)seeded_below(3));
+    }
+    return entry;
+}
+
+static bool encrypts(const struct selector *acl, size_t count, unsigned src, unsigned dst, unsigned protocol)
+{
+    for (const struct selector *e = acl; e < acl + count; e++)
+        if ((src ^ e->src.addr.bytes[0]) >> (8 - e->src.bits) == 0 &&
+            (dst ^ e->dst.addr.bytes[0]) >> (8 - e->dst.bits) == 0 &&
+            (e->protocol == 0 || e->protocol == protocol))
+            return !e->deny;
+    return false;
+}
+
+static void the_union_encrypts_exactly_what_either_acl_does(void **)
+{
+    enum { ENTRY_MAX = 6, PACKET_COUNT = 4 * 4 * 3 };
+    for (int round = 0; round < 3000; round++) {
+        struct selector a[ENTRY_MAX], b[ENTRY_MAX], both[POLICY_SELECTOR_MAX];
+        const size_t a_count = 1 + seeded_below(ENTRY_MAX), b_count = 1 + seeded_below(ENTRY_MAX);
+        for (size_t i = 0; i < ENTRY_MAX; i++) {
+            a[i] = draw_entry();
+            b[i] = draw_entry();
+        }
+        const size_t count =
+            coverage_union(both, (struct coverage_acl){a, a_count}, (struct coverage_acl){b, b_count});
+        for (unsigned packet = 0; packet < PACKET_COUNT; packet++) {
+            const unsigned src = packet % 4 << 6, dst = packet / 4 % 4 << 6, protocol = 1 + packet / 16;
+            const bool expected =
+                encrypts(a, a_count, src, dst, protocol) || encrypts(b, b_count, src, dst, protocol);
+            seeded_check(encrypts(both, count, src, dst, protocol) == expected, "round %d", round);
+        }
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(one_receipt_brings_back_the_mode_the_acl_and_the_bars),
+        cmocka_unit_test_setup_teardown(the_bars_from_before_the_upgrade_are_in_the_receipts,
+                                        setup_previous_release, teardown),
+        TEST(a_replaced_key_of_the_policy_is_deleted),
+        TEST(a_barred_router_gets_no_receipt),
+        TEST(an_old_receipt_does_not_undo_a_later_decision),
+        TEST(a_receipt_never_lowers_the_mode),
+        TEST(a_receipt_with_any_bit_changed_counts_as_none),
+        TEST(the_handover_starts_again_when_the_first_current_agent_arrives),
+        TEST(after_forgotten_withdrawals_only_a_recent_receipt_admits),
+        cmocka_unit_test_setup(the_union_encrypts_exactly_what_either_acl_does, seeded_setup),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
