@@ -4,7 +4,7 @@
 
 static void codec_withdrawal(struct codec *c, struct withdrawal *entry)
 {
-    codec_enum(c, &entry->kind, WITHDRAWN_LISTED);
+    codec_enum(c, &entry->kind, WITHDRAWN_GROUP_KEYS);
     codec_u64(c, &entry->version);
     if (codec_present(c, entry->group_id != BAR_ALL_GROUPS))
         codec_u32(c, &entry->group_id);

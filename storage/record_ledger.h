@@ -17,7 +17,6 @@ enum withdrawal_kind {
     WITHDRAWN_KEY = 3,         /* The pre-shared key for 'peer' was deleted or replaced. */
     WITHDRAWN_CERTIFICATE = 4, /* The certificate with 'mark' is no longer accepted. */
     WITHDRAWN_GROUP_KEYS = 5,  /* The group was reset to exclude holders that it cannot name. */
-    WITHDRAWN_LISTED = 6, /* A CRL has listed the certificate with 'mark', which may not be a router's. */
 };
 
 struct withdrawal {

@@ -71,21 +71,6 @@ static uint64_t issuer_of(const struct anchor_record *anchor, size_t crl)
     return crl_is_index(anchor->crl) ? anchor->facts.crl_issuers[crl] : anchor->facts.ca_id;
 }
 
-void certificate_each_newly_listed(const struct anchor_record *old, const struct anchor_record *next,
-                                   void (*visit)(void *context, uint64_t mark), void *context)
-{
-    enum { SEARCHED_MAX = 4096 }; /* entries of one CRL; more would stall the event loop */
-    struct bytes crls[CRL_INDEX_CRL_MAX];
-    for (size_t i = 0, count = list_marks(next, crls); i < count; i++) {
-        struct reader r = reader_over(crls[i]);
-        while (crls[i].len <= (size_t)SEARCHED_MAX * CRL_MARK_LEN && reader_left(&r) >= CRL_MARK_LEN) {
-            const uint64_t mark = read_u64(&r);
-            if (!certificate_is_listed(old, mark, NULL))
-                visit(context, mark);
-        }
-    }
-}
-
 bool certificate_keeps_trust(const struct anchor_record *old, const struct anchor_record *next)
 {
     struct bytes before[CRL_INDEX_CRL_MAX], after[CRL_INDEX_CRL_MAX];

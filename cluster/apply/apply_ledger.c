@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "cluster/access/bar_edit.h"
-#include "cluster/access/certificate.h"
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/branch_change.h"
@@ -62,7 +61,7 @@ static err_t repeat_bar(struct ks_apply *a, uint32_t group_id, const struct with
     struct cmd_peer_barred c = {
         {group_id, entry->identity, "(restore)"}, entry->peer.addr, entry->mark, false};
     struct barred_record bar;
-    if (entry->kind != WITHDRAWN_MEMBER) { /* Another router may have its name and address by now. */
+    if (entry->kind == WITHDRAWN_CERTIFICATE) { /* Another router may have its name and address by now. */
         char name[sizeof("certificate-0123456789abcdef")];
         snprintf(name, sizeof(name), "certificate-%016" PRIx64, entry->mark);
         c.addr = (struct addr){};
@@ -85,14 +84,6 @@ static void discard_keys(struct ks_apply *a, struct ks_group *group)
     ks_write_group(a, group);
 }
 
-static bool is_on_a_crl(const struct ks_state *state, uint64_t mark)
-{
-    for (size_t i = 0; i < state->anchor_count; i++)
-        if (certificate_is_listed(&state->anchors[i]->record, mark, NULL))
-            return true;
-    return false;
-}
-
 /* A key of the policy has already been deleted by a revision (server/receipt/receipt_merge.c). */
 static err_t repeat(struct ks_apply *a, const struct withdrawal *entry)
 {
@@ -107,8 +98,7 @@ static err_t repeat(struct ks_apply *a, const struct withdrawal *entry)
         if (entry->kind == WITHDRAWN_ENDED ||
             (entry->group_id != BAR_ALL_GROUPS && entry->group_id != group->record.id))
             continue;
-        if (entry->kind == WITHDRAWN_MEMBER || entry->kind == WITHDRAWN_CERTIFICATE ||
-            (entry->kind == WITHDRAWN_LISTED && !is_on_a_crl(a->state, entry->mark)))
+        if (entry->kind == WITHDRAWN_MEMBER || entry->kind == WITHDRAWN_CERTIFICATE)
             err = repeat_bar(a, group->record.id, entry);
         discard_keys(a, group);
     }

@@ -187,6 +187,7 @@ static void a_phase_1_sa_ends_with_the_certificate_behind_it(void **state)
     rig_pass(box->rig, 110000);
     assert_int_not_equal(member_pull(box->rig, &m, 3333), E_OK);
     member_close(&m);
+    rig_wire_clear(box->rig); /* The expiry has reset the group. */
     refused_with(box, &soon);
     pki_close(&soon);
 }

@@ -159,7 +159,7 @@ static void a_predecessor_of_an_older_release_is_known_by_its_signing_key(void *
     world_close(w);
 }
 
-static void a_restored_clusters_rekey_is_accepted_only_from_a_listed_server(void **state)
+static void a_restored_clusters_rekey_only_causes_a_registration(void **state)
 {
     (void)state;
     static uint8_t buffer[ISAKMP_MESSAGE_MAX];
@@ -172,9 +172,11 @@ static void a_restored_clusters_rekey_is_accepted_only_from_a_listed_server(void
     world_send(w, &(struct endpoint){addr_v4(10, 1, 99, 2), GDOI_PORT}, &w->config.local, rekey);
     world_run(w, 100);
     assert_false(world_accepts_spi(w, tek.spi));
-    world_push(w, rekey);
-    world_run(w, 100);
-    assert_true(world_accepts_spi(w, tek.spi));
+    const uint64_t registrations = w->agent.stats.registrations, rekeys = w->agent.stats.rekeys;
+    world_push(w, rekey); /* from a listed server, which has yet to see the receipt */
+    world_run(w, 10000);
+    assert_int_equal(w->agent.stats.rekeys, rekeys);
+    assert_int_equal(w->agent.stats.registrations, registrations + 1);
     world_close(w);
 }
 
@@ -332,7 +334,7 @@ int main(void)
         cmocka_unit_test(a_running_member_reports_that_it_refuses_the_cluster_that_has_returned),
         cmocka_unit_test(a_member_never_returns_to_a_predecessor),
         cmocka_unit_test(a_predecessor_of_an_older_release_is_known_by_its_signing_key),
-        cmocka_unit_test(a_restored_clusters_rekey_is_accepted_only_from_a_listed_server),
+        cmocka_unit_test(a_restored_clusters_rekey_only_causes_a_registration),
         cmocka_unit_test(a_lineage_is_bounded_and_has_no_cycle),
         cmocka_unit_test(descent_overrides_the_clock_and_ids_break_ties),
         cmocka_unit_test(each_newer_successor_is_logged_once),
