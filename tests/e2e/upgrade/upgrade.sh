@@ -229,9 +229,11 @@ group=G3 require "the old build adds an open group" netlab_wait 10 \
 require "it enrols two routers, and one of them joins that group instead" eval 'enrol_old 3 3333 && enrol_old 4 3335'
 require "both register" netlab_wait 30 enrolled_are_members
 check "their keys are not bound yet" may_join 3 '["G1", "G2", "G3"]'
+check "a command of the newer level is refused" eval 'netlab_ksctl 2 group accept G1 2>&1 | grep "Cluster upgrade required"'
 upgrade 1
 for n in 1 2 3; do check "with the last one server $n is at the newer level" netlab_wait 10 cluster_says "$n" ".level == $new"; done
 check "each key is bound to the group that it had joined" eval "may_join 3 '[\"G1\"]' && may_join 4 '[\"G3\"]'"
+check "the command is now accepted" netlab_wait 10 netlab_ksctl 2 group accept G1
 check "neither router was evicted" enrolled_are_members
 check "health reports the group that differs from the token's" unconfirmed '[1]'
 check "the operator confirms it" netlab_wait 10 netlab_ksctl 2 branch add 10.1.17.4 --group G3
