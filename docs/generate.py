@@ -195,13 +195,13 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
 - A group is returned as a policy with `"partial": true`, which leaves unlisted groups unchanged, also in `PUT /v1/policy`.
 - Deleting an ACL resets it to `permit ip any any`, which also encrypts routing protocols.
 - Edits of different branches never conflict. `status` is read-only. `secret` is write-only; omit it to keep the key.
-- PUT readmits a removed branch. `POST /v1/branches` does so only with `"readmit": true`, and otherwise lists it in `skipped`. If the
-  request has no `readmit` field and only that branch, it is rejected with 422.
+- A removed branch is readmitted only with `"readmit": true`, which is the default for a PUT with the credential `enrolment`. `POST /v1/branches`
+  otherwise lists it in `skipped`. A request with only that branch and no `readmit` field returns 409 (`readmission-required`).
 - DELETE lists the groups that are replacing keys in `evictions`. Access has ended when `GET /v1/evictions` shows each of them with the
   state `done` and at least the same `request` number. Deleting a removed branch again returns 404, also with `evictions`.
   A [deleted group](../design/decisions/key-holders.md#deleted-groups) can be `expiring` until its traffic keys expire at `ends`. An entry's `cut_off` names the branches that the
   replacement does not reach; they may accept the removed router until `keys_expire`.
-- Access has not ended while the router has a [second credential](../policy/certificates.md#second-credentials).
+- Access has not ended while the router has a [second credential](../policy/certificates.md#second-credentials), or an identity in `same_host_name`.
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.
 
 ## Changing the policy
@@ -226,6 +226,8 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 - `dry_run=true` reports the changes without applying them. The history names the authenticated user; `author` is an unverified
   note, kept in the audit log and, for local users, in the history. `act` is an ID of
   32 random hexadecimal digits; requests with the same ID are applied only once.
+- `confirm=true` and `readmit=true` give [consent](../policy/change.md#confirmation). A change that lacks it returns 409 (`confirmation-required` or
+  `readmission-required`) with its `effects`. A dry run instead reports `losses`, or `readmits` with the access in `restores`.
 - `previewed=N`, where N is the `revision` of a dry run, returns 409 (`newer-revision`) if the policy has changed since. The change then has
   the effect that the dry run reported, or none. Unlike `If-Match`, it does not affect how the body is merged.
 
