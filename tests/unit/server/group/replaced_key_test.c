@@ -35,6 +35,7 @@ static void restart_with_key(struct network *n, struct test_site *site, const ch
     step(n->rig, site, (struct agent_event){.kind = AGENT_EVENT_START});
     for (int i = 0; i < 2000 / TICK_MS; i++)
         tick(n);
+    assert_int_not_equal(site->agent.keys.teks.out_spi, 0);
 }
 
 static void a_new_enrolment_ends_the_old_key_in_120_s_and_the_next_in_15_minutes(UNUSED void **state)
@@ -73,10 +74,10 @@ static void a_supplied_secret_ends_when_the_last_member_has_the_new_one(UNUSED v
 {
     static const char secret[] = "the next secret of all branches";
     struct network *n = network_open(CLUSTER_LEVEL);
-    struct command command = {.type = CMD_PSK_SET, .time_ms = rig_wall(n->rig)};
-    command.u.psk_set.psk = seal_key(n->rig, (struct prefix){addr_v4(10, 1, 14, 0), 24}, secret);
+    secret_close(&n->rig->psks[1].secret); /* the key for 10.1.14.0/24 */
+    assert_ok(secret_set(&n->rig->psks[1].secret, bytes_of_text(secret)));
     events_mark();
-    rig_apply(n->rig, &command, NULL, NULL);
+    rig_reload(n->rig);
     for (size_t i = 0; i < AGENTS; i++) {
         run(n, DEADLINE_MS);
         assert_int_equal(events_since(KS_GROUP_RESET), 0);
