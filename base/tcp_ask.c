@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/ignore.h"
 
 /* Waits for the socket until the deadline. */
 static err_t wait_for(int fd, short events, uint64_t deadline_ms)
@@ -70,8 +71,17 @@ static err_t exchange(int fd, struct bytes request, uint8_t *answer, size_t cap,
     return *answer_len <= cap ? read_all(fd, answer, *answer_len, deadline_ms) : E_LIMIT;
 }
 
-err_t tcp_ask(const char *vrf, const struct endpoint *at, struct bytes request, uint8_t *answer, size_t cap,
-              size_t *answer_len, unsigned limit_ms)
+static void prefer_source(int fd, const struct endpoint *from)
+{
+    struct sockaddr_storage addr;
+    const socklen_t len = endpoint_to_sockaddr(from, &addr);
+    /* An earlier connection may be in TIME_WAIT. After a failure, the socket is still unbound. */
+    IGNORE(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)));
+    IGNORE(bind(fd, (struct sockaddr *)&addr, len));
+}
+
+err_t tcp_ask(const char *vrf, const struct endpoint *from, const struct endpoint *at, struct bytes request,
+              uint8_t *answer, size_t cap, size_t *answer_len, unsigned limit_ms)
 {
     struct sockaddr_storage addr;
     uint64_t deadline_ms = clock_mono_ms(&clock_system) + limit_ms;
@@ -84,6 +94,8 @@ err_t tcp_ask(const char *vrf, const struct endpoint *at, struct bytes request, 
     socklen_t error_len = sizeof(error);
     if (vrf[0] != '\0' && setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, vrf, (socklen_t)strlen(vrf) + 1) != 0)
         err = E_IO;
+    if (err == E_OK && from != NULL && from->addr.family == at->addr.family)
+        prefer_source(fd, from);
     if (err == E_OK && connect(fd, (struct sockaddr *)&addr, len) != 0 && errno != EINPROGRESS)
         err = E_IO;
     if (err == E_OK)

@@ -7,8 +7,9 @@
 
 enum { TCP_ASK_LENGTH_LEN = 4 };
 
-/* An empty vrf is the default VRF. E_AGAIN: timed out; E_IO: refused or closed; E_LIMIT: the answer exceeds cap. */
-err_t tcp_ask(const char *vrf, const struct endpoint *at, struct bytes request, uint8_t *answer, size_t cap,
-              size_t *answer_len, unsigned limit_ms);
+/* An empty vrf is the default VRF. The kernel selects the source if 'from' is NULL or cannot be used.
+ * E_AGAIN: timed out; E_IO: refused or closed; E_LIMIT: the answer exceeds cap. */
+err_t tcp_ask(const char *vrf, const struct endpoint *from, const struct endpoint *at, struct bytes request,
+              uint8_t *answer, size_t cap, size_t *answer_len, unsigned limit_ms);
 
 #endif

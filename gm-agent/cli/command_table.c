@@ -184,7 +184,7 @@ const struct command command_table[] = {
      "--vrf NAME               VRF of the interfaces and the key servers\n"
      "--backend BACKEND        auto (default), user, xfrm or none\n"
      "--protocol PROTOCOL      gdoi (default) or gikev2\n"
-     "--force                  overwrite an existing configuration",
+     "--force                  enrol again, and keep the other settings",
      .example = "enrol --server 10.1.11.2 --token - --start", .run = enrol_command},
     {"help", "Show an overview of the commands and options", .run = help_command},
     {0},

@@ -68,11 +68,6 @@ static bool check_host(struct enrol_job *job, const char *unit)
     struct conf_error error = {0};
     const char *why = job->start ? service_obstacle(job, unit) : NULL;
     if (why == NULL && !job->is_enrolled) {
-        if (gm_config_load(&config, job->config_path, &error) == E_OK) {
-            job->site.encrypts_routing =
-                config.datapath.backend != GM_BACKEND_NONE && !config.datapath.exempt_routing;
-            gm_config_close(&config);
-        }
         if (enrol_rehearse(&job->site, job->config_path, &config, &error) != E_OK) {
             fprintf(stderr, "gm-agent: cannot create %s: %s\nThe token has not been used.\n",
                     job->config_path, error.message);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "base/conf/saved_word.h"
@@ -75,7 +76,7 @@ static bool read_timeout(struct enrol_job *a, const char *text)
 
 static bool read_backend(struct enrol_job *a, const char *value)
 {
-    a->has_backend = true;
+    a->site.has_backend = true;
     a->site.backend = value;
     return strcmp(value, "auto") == 0 || strcmp(value, "user") == 0 || strcmp(value, "xfrm") == 0 ||
            strcmp(value, "none") == 0 || complain("--backend: expected auto, user, xfrm or none", value);
@@ -83,7 +84,7 @@ static bool read_backend(struct enrol_job *a, const char *value)
 
 static bool read_protocol(struct enrol_job *a, const char *value)
 {
-    a->has_protocol = true;
+    a->site.has_protocol = true;
     a->site.gikev2 = strcmp(value, "gikev2") == 0;
     return a->site.gikev2 || strcmp(value, "gdoi") == 0 ||
            complain("--protocol: expected gdoi or gikev2", value);
@@ -151,6 +152,8 @@ static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
     if (wan[0] == '\0')
         return complain("the token was issued for an address that is not configured on this host",
                         addr_format(&site->member, text));
+    if (site->keeps_datapath)
+        return true;
     bool is_loopback = strcmp(wan, "lo") == 0 || strcmp(wan, site->vrf) == 0;
     if (site->wan[0] == '\0' && is_loopback && strcmp(site->backend, "none") != 0)
         return complain("the member's address is on a loopback interface; specify the uplink with --wan", "");
@@ -180,10 +183,59 @@ static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
     return true;
 }
 
+static err_t note_saved(struct enrol_job *a, const struct conf_node *root, struct conf_error *error)
+{
+    struct enrol_site *site = &a->site;
+    const struct conf_node *local = NULL, *datapath = NULL;
+    char backend[CONF_TEXT_MAX] = "", wan[CONF_TEXT_MAX] = "";
+    uint32_t port = GDOI_PORT;
+    err_t err;
+    if ((err = conf_group(root, "local", &local, error)) != E_OK ||
+        (err = conf_group(root, "datapath", &datapath, error)) != E_OK ||
+        (err = conf_u32(local, "port", false, 1, UINT16_MAX, &port, error)) != E_OK ||
+        (err = conf_text(datapath, "backend", false, backend, sizeof(backend), error)) != E_OK)
+        return err;
+    if (site->vrf[0] == '\0')
+        err = conf_text(local, "vrf", false, site->vrf, sizeof(site->vrf), error);
+    if (err == E_OK && conf_is_list(datapath, "wan") && conf_count(conf_at(datapath, "wan")) > 0)
+        err = conf_item_text(conf_item(conf_at(datapath, "wan"), 0), wan, sizeof(wan), error);
+    if (strcmp(site->wan, wan) == 0)
+        site->wan[0] = '\0'; /* Repeating the option of the first enrolment keeps the further uplinks. */
+    a->agent_port = (uint16_t)port;
+    site->saved_path = a->config_path;
+    site->keeps_socket = conf_has(root, "status_socket");
+    site->keeps_datapath = conf_has(datapath, "wan") || (!site->has_backend && strcasecmp(backend, "none") == 0);
+    return err;
+}
+
+/* The file only has to parse, because a lost key file is a reason to enrol again. */
+static bool read_saved(struct enrol_job *a)
+{
+    struct conf_file *file = NULL;
+    struct conf_error error;
+    if (access(a->config_path, F_OK) != 0)
+        return true;
+    if (!a->force)
+        return complain("the file already exists (use --force to enrol again and keep its settings)",
+                        a->config_path);
+    err_t err = conf_open(&file, a->config_path, &error);
+    if (err == E_OK)
+        err = note_saved(a, conf_root(file), &error);
+    conf_free(file);
+    if (err != E_OK)
+        fprintf(stderr,
+                "gm-agent: cannot keep the settings of %s:%u: %s\n"
+                "Correct the file, or rename it to start from the defaults. The token has not been used.\n",
+                error.file, error.line, error.message);
+    return err == E_OK;
+}
+
 static bool look_around(struct enrol_job *a)
 {
     struct ifaddrs *list = NULL;
     a->site.member = a->token.member;
+    if (!read_saved(a))
+        return false;
     if (getifaddrs(&list) != 0)
         return complain("cannot list the network interfaces", strerror(errno));
     bool fine = look_at_devices(&a->site, list);
@@ -194,8 +246,6 @@ static bool look_around(struct enrol_job *a)
         (len < 0 || (size_t)len >= sizeof(a->site.psk_path) || strpbrk(a->config_path, "\"\\") != NULL))
         return complain("the configuration path is too long or contains unsupported characters",
                         a->config_path);
-    if (fine && !a->force && access(a->config_path, F_OK) == 0)
-        return complain("the file already exists (use --force to overwrite it)", a->config_path);
     if (fine && a->site.instance != NULL && !instance_free_tun(a->config_path, a->site.tun))
         return complain("too many instances; delete an unused gm-agent-NAME.conf", "");
     return fine;
@@ -204,13 +254,13 @@ static bool look_around(struct enrol_job *a)
 /* ---- the question ---- */
 
 /* One server, with the one request of this run. */
-static err_t ask_one(const struct enrol_job *a, const struct endpoint *at, const struct dh_key *dh,
-                     struct bytes request, struct enrol_grant *grant)
+static err_t ask_one(const struct enrol_job *a, const struct endpoint *from, const struct endpoint *at,
+                     const struct dh_key *dh, struct bytes request, struct enrol_grant *grant)
 {
     uint8_t answer[ENROL_ANSWER_MAX];
     size_t len = 0;
     err_t reason = E_OK;
-    err_t err = tcp_ask(a->site.vrf, at, request, answer, sizeof(answer), &len, ASK_LIMIT_MS);
+    err_t err = tcp_ask(a->site.vrf, from, at, request, answer, sizeof(answer), &len, ASK_LIMIT_MS);
     if (err != E_OK)
         return err == E_AGAIN ? E_TIMEOUT : err;
     err = enrol_answer_open(grant, &a->token, dh, request, (struct bytes){answer, len}, &reason);
@@ -240,13 +290,18 @@ static err_t ask_all(const struct enrol_job *a, struct enrol_grant *grant, struc
         return err;
     for (size_t i = 0; i < ROUND_MAX * a->server_count; i++) {
         const struct host_port *at = &a->servers[i % a->server_count];
+        /* A running agent exempts its own address and port, even towards a server that it does not know. The
+         * second round uses an ordinary source, in case the network does not pass that one. */
+        const struct endpoint agent = {a->site.member, a->agent_port};
+        const bool is_second_round = i / a->server_count == 1;
+        const struct endpoint *from = agent.port != 0 && !is_second_round ? &agent : NULL;
         struct host_addresses found;
         host_resolve(at->host, AF_UNSPEC, &found);
         err = E_IO;
         for (size_t j = 0; j < found.count && may_go_better(err); j++) {
             *answered = found.list[j];
-            err =
-                ask_one(a, &(struct endpoint){*answered, at->port}, dh, (struct bytes){request, len}, grant);
+            err = ask_one(a, from, &(struct endpoint){*answered, at->port}, dh, (struct bytes){request, len},
+                          grant);
         }
         if (err == E_OK)
             break;
@@ -311,9 +366,9 @@ static const char *differing_option(const struct enrol_job *job, const struct gm
     const struct gm_datapath_config *datapath = &saved->datapath;
     const bool is_auto = datapath->backend == GM_BACKEND_AUTO || datapath->backend_reason != NULL;
     const char *backend = is_auto ? "auto" : backend_traits(datapath->backend)->name;
-    if (job->has_backend && strcmp(site->backend, backend) != 0)
+    if (site->has_backend && strcmp(site->backend, backend) != 0)
         return "backend";
-    if (job->has_protocol && site->gikev2 != saved->gikev2)
+    if (site->has_protocol && site->gikev2 != saved->gikev2)
         return "protocol";
     if (site->vrf[0] != '\0' && strcmp(site->vrf, saved->vrf) != 0)
         return "vrf";
@@ -375,7 +430,9 @@ bool enrol_job_run(struct enrol_job *job)
     else
         fprintf(stderr, "gm-agent: %s: %s\nThe token has been used; create a new one on the key server.\n",
                 error.file, error.message);
-    if (err == E_OK && job->site.lan_count > 0)
+    if (err == E_OK && job->site.saved_path != NULL)
+        puts("The group, servers, address and key were replaced. Other settings were kept, unless given as options.");
+    if (err == E_OK && !job->site.keeps_datapath && job->site.lan_count > 0)
         print_interfaces(&job->site);
     enrol_grant_close(&grant);
     return err == E_OK;

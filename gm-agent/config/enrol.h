@@ -14,16 +14,19 @@
 #include "proto/ike/enrol.h"
 
 enum {
-    ENROL_CONFIG_MAX = 4096,
+    ENROL_CONFIG_MAX = 65536,
     ENROL_PATH_MAX = 240, /* bytes with NUL */
 };
 
 /* What the configuration is made of. */
 struct enrol_site {
     struct addr member;
+    const char *saved_path; /* The file whose other settings are kept; NULL: none. */
+    bool keeps_datapath;    /* That file has a usable datapath group, so no interface is detected. */
+    bool keeps_socket;      /* It has a status_socket. */
     const char *backend;
     bool gikev2;
-    bool encrypts_routing;   /* The file that is replaced lacks exempt_routing, and peers may depend on that. */
+    bool has_backend, has_protocol; /* The option was given. */
     bool is_dual_stack;      /* The router forwards IPv4 and IPv6 for its LANs. */
     const char *instance;    /* NULL: the default agent */
     char tun[GM_DEVICE_MAX]; /* empty: the default */
@@ -45,7 +48,7 @@ struct enrol_job {
     struct selector acl[POLICY_SELECTOR_MAX]; /* The group's, if the key server has sent it. */
     size_t acl_count;
     bool force, start;
-    bool has_backend, has_protocol; /* The option was given. */
+    uint16_t agent_port; /* according to the existing file; 0: there is none */
     bool is_enrolled; /* The command is being repeated: this token has already produced the configuration. */
 };
 
@@ -59,7 +62,8 @@ void enrol_find_sibling(struct enrol_job *job, const struct ifaddrs *addresses);
 /* Wipes the token. */
 void enrol_job_close(struct enrol_job *job);
 
-/* The text of gm-agent.conf. E_UNSUPPORTED: the group's identity has no place in the file; E_FULL. */
+/* The text of gm-agent.conf, which holds no key. E_UNSUPPORTED: the group's identity has no place in the file;
+ * E_IO: the saved file cannot be read; E_FULL. */
 err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant *grant,
                         char out[ENROL_CONFIG_MAX]);
 /* Both files (base/file_save.h; the group quorate-gm may read them, where there is one); the configuration is

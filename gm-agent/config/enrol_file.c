@@ -1,16 +1,22 @@
 #include <errno.h>
+#include <fcntl.h>
 #include <grp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/conf/conf_edit.h"
+#include "base/conf/saved_text.h"
+#include "base/file_read.h"
 #include "base/file_save.h"
 #include "base/text/text_append.h"
 #include "gm-agent/config/directories.h"
 #include "gm-agent/config/enrol.h"
 
-/* Text that does not fit fills the array, which enrol_config_text sees. */
+#define HEADER "# Written by \"gm-agent enrol\". See gm-agent.conf(5).\n# Token ID: "
+
+/* Text that does not fit fills the array, which conf_edit_set then rejects. */
 #define put(out, ...) text_append(out, ENROL_CONFIG_MAX, __VA_ARGS__)
 
 /* A number stands bare, an address or a name in quotes; other identities cannot be configured. */
@@ -53,45 +59,125 @@ static void put_servers(char out[ENROL_CONFIG_MAX], const struct enrol_grant *gr
     }
 }
 
-err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant *grant,
-                        char out[ENROL_CONFIG_MAX])
+static void put_lans(char out[ENROL_CONFIG_MAX], const struct enrol_site *site)
 {
-    char text[ADDR_TEXT_MAX];
-    out[0] = '\0';
-    put(out,
-        "# Written by \"gm-agent enrol\". See gm-agent.conf(5).\n"
-        "# Token ID: %s\n"
-        "group = { name = \"%s\"; identity = ",
-        site->token_id, grant->group);
-    err_t err = put_identity(out, &grant->identity);
-    if (err != E_OK)
-        return err;
-    put(out, "; };\nservers = ( ");
-    put_servers(out, grant);
-    put(out, " );\nlocal = { address = \"%s\"; ", addr_format(&site->member, text));
-    if (site->vrf[0] != '\0')
-        put(out, "vrf = \"%s\"; ", site->vrf);
-    put(out, "};\npsk_file = \"%s\";\n", site->psk_path);
-    if (site->gikev2)
-        put(out, "protocol = \"gikev2\";\n");
-    put(out, "datapath = { backend = \"%s\"; ", site->backend);
+    put(out, "[ ");
+    for (size_t i = 0; i < site->lan_count; i++)
+        put(out, "%s\"%s\"", i > 0 ? ", " : "", site->lan[i]);
+    put(out, " ]");
+}
+
+static void put_datapath(char out[ENROL_CONFIG_MAX], const struct enrol_site *site)
+{
+    put(out, "{ backend = \"%s\"; ", site->backend);
     if (site->lan_count > 0) {
-        put(out, "wan = \"%s\"; lan = [ ", site->wan);
-        for (size_t i = 0; i < site->lan_count; i++)
-            put(out, "%s\"%s\"", i > 0 ? ", " : "", site->lan[i]);
-        put(out, " ]; enable_forwarding = true; close_on_exit = true; ");
-        if (!site->encrypts_routing)
-            put(out, "exempt_routing = true; ");
+        put(out, "wan = \"%s\"; lan = ", site->wan);
+        put_lans(out, site);
+        put(out, "; enable_forwarding = true; close_on_exit = true; exempt_routing = true; ");
     }
     if (site->is_dual_stack)
         put(out, "forward_dual_stack = true; ");
     if (site->tun[0] != '\0')
         put(out, "tun = \"%s\"; ", site->tun);
-    put(out, "};\nstatus_socket = \"/run/quorate/gm-agent");
-    if (site->instance != NULL)
-        put(out, "-%s", site->instance);
-    put(out, ".sock\";\n");
-    return strlen(out) + 1 < ENROL_CONFIG_MAX ? E_OK : E_FULL;
+    put(out, "}");
+}
+
+/* The text of the file, and the value that is being built for one of its settings. The first error stays. */
+struct editor {
+    char *text;
+    char value[ENROL_CONFIG_MAX];
+    err_t err;
+};
+
+/* An empty value deletes the setting. */
+static void set(struct editor *e, const char *group, const char *name)
+{
+    if (e->err == E_OK)
+        e->err = conf_edit_set(e->text, ENROL_CONFIG_MAX, group, name, e->value[0] != '\0' ? e->value : NULL);
+    e->value[0] = '\0';
+}
+
+static void set_string(struct editor *e, const char *group, const char *name, const char *string)
+{
+    put(e->value, "\"%s\"", string);
+    set(e, group, name);
+}
+
+static void set_datapath(struct editor *e, const struct enrol_site *site)
+{
+    if (!site->keeps_datapath) {
+        put_datapath(e->value, site);
+        set(e, NULL, "datapath");
+        return;
+    }
+    if (site->has_backend)
+        set_string(e, "datapath", "backend", site->backend);
+    if (site->wan[0] != '\0')
+        set_string(e, "datapath", "wan", site->wan);
+    if (site->lan_count > 0) {
+        put_lans(e->value, site);
+        set(e, "datapath", "lan");
+    }
+}
+
+/* Appends the saved file as UTF-8, without the header of its earlier enrolment. */
+static err_t put_saved(char out[ENROL_CONFIG_MAX], const char *path)
+{
+    uint8_t file[ENROL_CONFIG_MAX];
+    size_t len = 0, text_len = 0;
+    char *text = out + strlen(out);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return E_IO;
+    err_t err = file_read(fd, file, sizeof(file), &len);
+    close(fd);
+    if (err == E_OK && strlen(out) + saved_text_room(len) >= ENROL_CONFIG_MAX)
+        err = E_FULL;
+    if (err == E_OK && saved_text((struct bytes){file, len}, (uint8_t *)text, &text_len) != NULL)
+        err = E_IO;
+    text[text_len] = '\0';
+    secret_wipe(file, len);
+    const char *end = strncmp(text, HEADER, strlen(HEADER)) == 0 ? strchr(text + strlen(HEADER), '\n') : NULL;
+    if (end != NULL)
+        memmove(text, end + 1, strlen(end));
+    return err;
+}
+
+err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant *grant,
+                        char out[ENROL_CONFIG_MAX])
+{
+    static const char *const credentials[] = {"psk", "certificate", "private_key", "trust_anchors"};
+    char address[ADDR_TEXT_MAX];
+    struct editor e = {.text = out};
+    snprintf(out, ENROL_CONFIG_MAX, HEADER "%s\n", site->token_id);
+    e.err = site->saved_path != NULL ? put_saved(out, site->saved_path) : E_OK;
+    put(e.value, "{ name = \"%s\"; identity = ", grant->group);
+    if (e.err == E_OK)
+        e.err = put_identity(e.value, &grant->identity);
+    put(e.value, "; }");
+    set(&e, NULL, "group");
+    put(e.value, "( ");
+    put_servers(e.value, grant);
+    put(e.value, " )");
+    set(&e, NULL, "servers");
+    set_string(&e, "local", "address", addr_format(&site->member, address));
+    set(&e, "local", "name"); /* An enrolled key authenticates only the address. */
+    if (site->vrf[0] != '\0')
+        set_string(&e, "local", "vrf", site->vrf);
+    for (size_t i = 0; i < ARRAY_LEN(credentials); i++)
+        set(&e, NULL, credentials[i]);
+    set_string(&e, NULL, "psk_file", site->psk_path);
+    if (site->gikev2 || (site->has_protocol && site->saved_path != NULL))
+        set_string(&e, NULL, "protocol", site->gikev2 ? "gikev2" : "gdoi");
+    set_datapath(&e, site);
+    if (!site->keeps_socket) {
+        put(e.value, "\"/run/quorate/gm-agent");
+        if (site->instance != NULL)
+            put(e.value, "-%s", site->instance);
+        put(e.value, ".sock\"");
+        set(&e, NULL, "status_socket");
+    }
+    return e.err;
 }
 
 /* Whom the files are for: the group that deploy/debian makes, where it is there and we may give it to it. */
@@ -121,7 +207,7 @@ err_t enrol_install(const struct enrol_site *site, const struct enrol_grant *gra
     gid_t id;
     err_t err = enrol_config_text(site, grant, text);
     if (err != E_OK)
-        return fail(error, config_path, err_text(err));
+        return fail(error, config_path, err == E_FULL ? "the file is too large to edit" : err_text(err));
     directories_create_for(config_path);
     memcpy(psk, grant->psk.data, grant->psk.len);
     psk[grant->psk.len] = '\n';

@@ -11,7 +11,8 @@ static struct prefix host_or_any(const struct addr *address, uint8_t family)
     return prefix;
 }
 
-static void add(struct exemptions *out, enum policy_origin origin, unsigned paths, struct selector match)
+static void add_entry(struct exemptions *out, enum policy_origin origin, unsigned paths, struct selector match,
+                      bool replies_only)
 {
     match.deny = true;
     for (size_t i = out->fail_close_count; i < out->count; i++)
@@ -21,10 +22,14 @@ static void add(struct exemptions *out, enum policy_origin origin, unsigned path
         }
     if (out->count == POLICY_CONTROL_MAX)
         return;
-    /* A forged source port must not open a connection. */
-    const bool replies_only = match.protocol == IPPROTO_TCP && match.dst_port == 0;
     out->entries[out->count++] =
         (struct policy_entry){match, POLICY_CLEAR, origin, (uint8_t)paths, .replies_only = replies_only};
+}
+
+static void add(struct exemptions *out, enum policy_origin origin, unsigned paths, struct selector match)
+{
+    /* A forged source port must not open a connection. */
+    add_entry(out, origin, paths, match, match.protocol == IPPROTO_TCP && match.dst_port == 0);
 }
 
 /* Builds the selector for packets from peer to service. The peer's address and port may be absent. Returns
@@ -49,6 +54,17 @@ static void add_local_udp(struct exemptions *out, enum policy_origin origin, str
         return;
     add(out, origin, POLICY_INBOUND, request);
     add(out, origin, POLICY_OUTBOUND, selector_mirror(&request));
+}
+
+/* A removed router does not learn of new servers, so "gm-agent enrol" connects to them from the agent's own
+ * address and port. Only a privileged program can do so with the default port. */
+static void add_own_enrolment(struct exemptions *out, struct endpoint agent)
+{
+    struct selector reply;
+    if (!build_selector(&reply, IPPROTO_TCP, agent, any_peer))
+        return;
+    add_entry(out, POLICY_OF_ENROLMENT, POLICY_OUTBOUND, selector_mirror(&reply), false);
+    add_entry(out, POLICY_OF_ENROLMENT, POLICY_RECEIVED, reply, true);
 }
 
 /* The service and its peer may each be on either side of this router. */
@@ -88,11 +104,15 @@ static void add_cluster(struct exemptions *out, const struct server_list *cluste
 {
     const struct listed_server *first = cluster->servers, *end = first + cluster->count;
     for (const struct listed_server *server = first; server < end; server++) {
-        /* Any peer may use the join port: new branches have no keys, and new servers are not listed yet. */
-        struct endpoint join = {server->raft.addr, (uint16_t)(server->raft.port + 1)};
+        /* Any peer may use the join port: new branches have no keys, and new servers are not listed yet.
+         * Branches enrol at the GDOI address. Servers join at the Raft address, which on one host is loopback. */
+        const uint16_t port = (uint16_t)(server->raft.port + 1);
         add_server(out, server->gdoi);
-        if (server->gdoi.addr.family != 0)
-            add_tcp(out, POLICY_OF_ENROLMENT, join, any_peer.addr);
+        if (server->gdoi.addr.family == 0 || server->raft.addr.family == 0)
+            continue;
+        add_tcp(out, POLICY_OF_ENROLMENT, (struct endpoint){server->gdoi.addr, port}, any_peer.addr);
+        if (!addr_is_loopback(&server->raft.addr))
+            add_tcp(out, POLICY_OF_ENROLMENT, (struct endpoint){server->raft.addr, port}, any_peer.addr);
     }
     for (const struct listed_server *server = first; server < end; server++)
         for (const struct listed_server *peer = first; peer < end; peer++)
@@ -113,6 +133,7 @@ void exemptions_derive(struct exemptions *out, const struct gm_addresses *addres
         out->entries[i] = (struct policy_entry){config->datapath.fail_close_allow[i], POLICY_CLEAR,
                                                 POLICY_OF_FAIL_CLOSE_ALLOW, .paths = POLICY_ANY_PATH};
     add_local_udp(out, POLICY_OF_AGENT, addresses->local, any_peer);
+    add_own_enrolment(out, addresses->local);
     if (addresses->local.addr.family == AF_INET) /* Even a static DHCP lease is renewed by unicast. */
         add_local_udp(out, POLICY_OF_DHCP, (struct endpoint){addresses->local.addr, DHCP_CLIENT_PORT},
                       (struct endpoint){.port = DHCP_SERVER_PORT});

@@ -40,7 +40,7 @@ static inline err_t test_open_or_join(struct cluster **out, const struct cluster
             err = join.call(&join, delay_ms, request, reply, &len);
         } else {
             usleep(delay_ms * 1000);
-            err = tcp_ask("", &join.at, request, reply, sizeof(reply), &len, JOIN_TIMEOUT_MS);
+            err = tcp_ask("", NULL, &join.at, request, reply, sizeof(reply), &len, JOIN_TIMEOUT_MS);
         }
         if (err == E_OK)
             err = joiner_receive(&joiner, options, (struct bytes){reply, len});

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # closed.sh - a branch with the kernel's IPsec that has no keys, or should have none, talks to nobody in clear: before its agent runs, when an
 # operator has put it out, and without its agent then. The others lose no packet by it. Nor does it talk in ESP when the keys of a killed agent have ended.
+# A removed branch can enrol again through its running agent.
 . /suite/sites.sh
 
 netlab_up 3 1
@@ -67,4 +68,29 @@ check "an agent that comes back opens the branch" netlab_wait 40 pings 2 3
 netlab_stop wire
 check "since it was closed site 1 has sent nothing in clear" [ "$(netlab_count "$NETLAB_DIR/wire.pcap" 'src net 192.168.13.0/24 and not ip proto 50')" = 0 ]
 check "but ESP" [ "$(netlab_count "$NETLAB_DIR/wire.pcap" 'src net 192.168.13.0/24 and ip proto 50')" -gt 0 ]
+
+# A new cluster advertises a loopback address, as on one host, and its ACL covers the key server.
+netlab_stop ksd1
+rm -rf "$NETLAB_DIR/ks1.data"
+ksd_conf aes256-sha256 600
+acl '{ src = "10.0.0.0/8"; dst = "10.0.0.0/8"; }'
+sed -i 's/^ *listen = "10.1.11.2";/listen = "0.0.0.0"; advertise = "10.1.11.2";/' "$NETLAB_DIR/ksd1.conf"
+echo 'cluster = { listen = "0.0.0.0"; advertise = "127.0.0.1"; };' >> "$NETLAB_DIR/ksd1.conf"
+netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
+enrols() { # FILE SERVER
+    local token
+    token=$(netlab_in ks1 ksctl enrol token G1 10.1.14.2) &&
+        netlab_in gm2 timeout 8 gm-agent -c "$NETLAB_DIR/$1" enrol --server "$2" --token "$token" --lan lan0 --force
+}
+check "the cluster is bootstrapped" netlab_wait 30 netlab_in ks1 ksctl cluster init
+check "site 2 enrols" netlab_wait 30 enrols gm2.conf 10.1.11.2
+netlab_stop gm2
+start_gm 2
+knows_server() { netlab_in gm2 gm-agent -c "$NETLAB_DIR/gm2.conf" show crypto gdoi gm acl exempt | grep '10.1.11.2.*8482'; }
+check "its agent exempts enrolment at the host's address" netlab_wait 60 knows_server
+at ks1 'addr add 10.1.11.3/24 dev wan0'
+check "site 2 is removed" netlab_in ks1 ksctl branch remove 10.1.14.2
+check "its agent protects other traffic to the key server" not reach gm2 10.1.11.3
+check "enrolment passes the agent" enrols other.conf 10.1.11.2
+check "also towards a server that the agent does not know" enrols gm2.conf 10.1.11.3
 suite_end

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file_save.h"
 #include "tests/lib/test.h"
 
 static char dir[] = "/tmp/gm-enrol-XXXXXX";
@@ -98,6 +99,51 @@ static void a_configuration_that_would_not_load_replaces_none(void **state)
     enrol_grant_close(&g);
 }
 
+static void enrolling_again_replaces_only_the_group_servers_address_and_key(UNUSED void **state)
+{
+    static const char saved[] =
+        "\xef\xbb\xbf# servers = ( \"in a comment\" ); }\n"
+        "Group : { name = \"old\"; identity = 7 }, servers = ( \"10.9.9.9\", /* ) */ \"10.9.9.8\" )\n"
+        "local = { name = \"old.example.net\"; port = 849; }; // psk = \"x\"\n"
+        "psk = \"an \\\"old; \" \"secret\";\n"
+        "datapath = {\n"
+        "    backend = \"xfrm\"; wan = [ \"wan0\", \"wan1\" ]; # LTE\n"
+        "    lan = [ \"lan0\" ];\n"
+        "};\n"
+        "status_socket = \"/run/own.sock\" # no line end";
+    static const char expected[] =
+        "# Written by \"gm-agent enrol\". See gm-agent.conf(5).\n# Token ID: 2\n"
+        "# servers = ( \"in a comment\" ); }\n"
+        "group = { name = \"G1\"; identity = 3333; }; servers = ( \"10.1.11.2\", \"10.1.12.2\" );\n"
+        "local = {  port = 849; address = \"10.1.13.2\"; }; // psk = \"x\"\n"
+        "\n"
+        "datapath = {\n"
+        "    backend = \"xfrm\"; wan = [ \"wan0\", \"wan1\" ]; # LTE\n"
+        "    lan = [ \"lan0\", \"lan1\" ];\n"
+        "};\n"
+        "status_socket = \"/run/own.sock\" # no line end\n"
+        "psk_file = \"key\";\n";
+    static char text[ENROL_CONFIG_MAX];
+    struct enrol_site s = site();
+    struct enrol_grant g = grant();
+    struct conf_error error;
+    s.saved_path = conf;
+    s.keeps_datapath = s.keeps_socket = true;
+    s.wan[0] = '\0';
+    strcpy(s.token_id, "1");
+    assert_ok(file_save(conf, bytes_of_text(saved), NULL));
+    assert_ok(enrol_install(&s, &g, conf, &error));
+    strcpy(s.token_id, "2");
+    strcpy(s.psk_path, "key");
+    assert_ok(enrol_config_text(&s, &g, text));
+    assert_string_equal(text, expected);
+
+    memset(text, '#', sizeof(text));
+    assert_ok(file_save(conf, (struct bytes){(const uint8_t *)text, sizeof(text)}, NULL));
+    assert_err(enrol_config_text(&s, &g, text), E_FULL);
+    enrol_grant_close(&g);
+}
+
 int main(void)
 {
     if (mkdtemp(dir) == NULL)
@@ -107,6 +153,7 @@ int main(void)
         cmocka_unit_test(what_is_written_is_what_the_agent_reads),
         cmocka_unit_test(groups_are_named_by_numbers_addresses_and_names),
         cmocka_unit_test(a_configuration_that_would_not_load_replaces_none),
+        cmocka_unit_test(enrolling_again_replaces_only_the_group_servers_address_and_key),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     return test_remove_tree(dir) == 0 ? failed : 1;

@@ -87,6 +87,35 @@ static void only_control_traffic_is_exempt(void **state)
     world_close(w);
 }
 
+static void enrolment_is_exempt_at_the_address_that_branches_use(UNUSED void **state)
+{
+    static const char *const rafts[] = {"127.0.0.1:8483", "[::1]:8483", "172.16.0.1:8483"};
+    struct world *w = with_cluster();
+    w->cluster.servers[2].gdoi = endpoint_of("[2001:db8::21]:848");
+    for (size_t i = 0; i < ARRAY_LEN(rafts); i++) {
+        w->cluster.servers[1].raft = w->cluster.servers[2].raft = endpoint_of(rafts[i]);
+        world_run(w, 2 * (uint64_t)REPORT_INTERVAL_MS);
+        assert_true(is_exempt_on(w, POLICY_FORWARD_IN, IPPROTO_TCP, "10.9.9.9:4000", "10.1.12.2:8484"));
+        assert_true(is_exempt(w, IPPROTO_TCP, "10.1.12.2:8484", "10.9.9.9:4000"));
+        assert_true(is_exempt(w, IPPROTO_TCP, "[2001:db8::9]:4000", "[2001:db8::21]:8484"));
+        assert_false(is_exempt(w, IPPROTO_TCP, "10.9.9.9:4000", "10.1.12.2:8483"));
+        assert_false(is_exempt(w, IPPROTO_TCP, "10.9.9.9:4000", "127.0.0.1:8484"));
+    }
+    assert_true(is_exempt(w, IPPROTO_TCP, "10.9.9.9:4000", "172.16.0.1:8484"));
+    world_close(w);
+}
+
+static void only_the_port_of_the_agent_can_enrol_at_an_unknown_server(UNUSED void **state)
+{
+    struct world *w = with_cluster();
+    assert_true(is_exempt_on(w, POLICY_SENT, IPPROTO_TCP, "10.1.20.2:848", "10.7.7.7:8482"));
+    assert_true(is_exempt_on(w, POLICY_RECEIVED, IPPROTO_TCP, "10.7.7.7:8482", "10.1.20.2:848"));
+    assert_false(is_exempt_on(w, POLICY_SENT, IPPROTO_TCP, "10.1.20.2:4000", "10.7.7.7:8482"));
+    assert_false(is_exempt(w, IPPROTO_TCP, "10.9.9.9:848", "10.7.7.7:8482"));
+    assert_false(is_exempt_on(w, POLICY_FORWARD_IN, IPPROTO_TCP, "10.7.7.7:8482", "10.1.20.2:848"));
+    world_close(w);
+}
+
 static void a_removed_server_is_forgotten(void **state)
 {
     (void)state;
@@ -218,6 +247,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_control_traffic_is_exempt),
+        cmocka_unit_test(enrolment_is_exempt_at_the_address_that_branches_use),
+        cmocka_unit_test(only_the_port_of_the_agent_can_enrol_at_an_unknown_server),
         cmocka_unit_test(a_removed_server_is_forgotten),
         cmocka_unit_test(a_server_without_a_quorum_cannot_shorten_the_list),
         cmocka_unit_test(a_second_cluster_does_not_displace_the_first),

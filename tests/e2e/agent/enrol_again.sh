@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Enrolment works once the group encrypts, and the ACL covers key servers that share a host. A removed router enrols again through its
+# running agent, also at a server that it has never heard of, and "--force" keeps the operator's settings.
+set -u
+E2E=qea
+. "$(dirname "$0")/../../lib/e2e.sh"
+
+netlab_up 1 1
+netlab_psk > /dev/null
+netlab_ksd_conf 1
+sed -i 's|policy = (|& { src = "10.0.0.0/8"; dst = "10.0.0.0/8"; },|' "$NETLAB_DIR/ksd1.conf"
+sed -i 's/^ *listen = "10.1.11.2";/listen = "0.0.0.0"; advertise = "10.1.11.2";/' "$NETLAB_DIR/ksd1.conf"
+echo 'cluster = { listen = "0.0.0.0"; advertise = "127.0.0.1"; };' >> "$NETLAB_DIR/ksd1.conf"
+netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
+require "a cluster that advertises a loopback address starts" netlab_wait 30 netlab_founds 1
+
+conf=$NETLAB_DIR/gm1.conf
+agent() { netlab_in gm1 timeout 8 "$NETLAB_BIN/gm-agent" -c "$conf" "$@"; }
+enrols() { netlab_ksctl 1 enrol token G1 10.1.13.2 | agent enrol --token - --force --server "$@"; }
+says() { "${@:2}" 2>&1 | grep -E -- "$1"; }
+has_settings() { grep 'wan = \[ "wan0", "wan1" \]; # LTE' "$conf" && grep '^retry_max_s = 30;' "$conf" && grep 'backend = "user"' "$conf"; }
+
+require "a router enrols" netlab_wait 10 enrols 10.1.11.2 --backend user
+netlab_link wan second 10.2.0.1/24 gm1 wan1 10.2.0.13/24
+sed -i "s|/run/quorate/gm-agent.sock|$NETLAB_DIR/gm1.sock|; s|wan = \"wan0\";|wan = [ \"wan0\", \"wan1\" ]; # LTE\n|" "$conf"
+echo 'retry_max_s = 30;' >> "$conf"
+netlab_start_gm 1
+require "it registers" netlab_wait 30 netlab_registered 1
+check "its agent exempts enrolment at the host's address" netlab_wait 10 says '10.1.11.2.*8482' agent show crypto gdoi gm acl exempt
+require "it is removed" netlab_ksctl 1 branch remove 10.1.13.2
+netlab_in ks1 ip address add 10.1.11.3/24 dev wan0
+check "its agent protects other traffic to the key server" says '100% packet loss' netlab_in gm1 ping -c 1 -W 0.5 10.1.11.3
+conf=$NETLAB_DIR/other.conf check "enrolment passes the agent" enrols 10.1.11.2 --lan lan0
+
+cp -p "$conf" "$conf.good"
+echo 'log = {' >> "$conf"
+cp "$conf" "$conf.bad"
+check "a file that does not parse is reported" says 'Correct the file.*token has not been used' enrols 10.1.11.2
+check "and left alone" cmp "$conf" "$conf.bad"
+mv "$conf.good" "$conf"
+rm "$conf.psk"
+check "a router that has lost its key enrols at a server that its agent does not know" enrols 10.1.11.3
+check "it keeps its settings and comments" has_settings
+check "the command can be repeated at once, with the options of a first enrolment" enrols 10.1.11.3 --wan wan0 --lan lan0
+check "which keeps the second uplink" has_settings
+completed=$(e2e_log_count gm1 GM_REGS_COMPL)
+netlab_stop gm1
+netlab_start_gm 1
+check "it registers with the new key" netlab_wait 30 e2e_log_at_least gm1 GM_REGS_COMPL $((completed + 1))
+e2e_end
