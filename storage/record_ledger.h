@@ -33,8 +33,7 @@ bool withdrawal_next(struct reader *r, struct withdrawal *out);
 
 struct ledger_group {
     uint32_t group_id;
-    /* When an operator created the group, or last weakened its mode and its ACL. A receipt that is not newer
-     * cannot strengthen them. */
+    /* When an operator last weakened its mode and its ACL. A receipt that is not newer cannot strengthen them. */
     uint64_t mode_version, acl_version;
     uint64_t merged_version;  /* of the group's newest receipt that was merged since the restore */
     uint64_t contact_ms;      /* when a member first asked to register after the restore; 0: not yet */

@@ -17,7 +17,7 @@ static void add_problems(struct health *health, struct health_group *group,
             ledger_has_gap(ledger)
                 ? "receipts list only the latest withdrawals since the backup, so the backup's routers "
                   "are barred until they present a recent receipt"
-                : "none of its agents has presented a receipt, so it has the backup's mode and ACL");
+                : "no current receipt has been merged, so it may have the backup's mode and ACL");
         health_tally(health, group, &(struct health_subject){}, &verdict);
     }
     if (known.left_encrypt_ms != 0 && group->record->config.mode != GROUP_MODE_ENCRYPT) {

@@ -138,7 +138,7 @@ err_t bar_edit_add_member(struct ks_apply *a, const struct ks_group *group, cons
     struct barred_record bar;
     struct branch_record branch;
     if (bar_table_get(state, c->group_id, &c->identity, &bar)) {
-        if (state->level < PEER_SYNC_LEVEL || !bars_is_mirrored(&bar))
+        if (state->level < PEER_SYNC_LEVEL || !(bars_is_mirrored(&bar) || bars_is_for_gap(&bar)))
             return E_OK;
         memcpy(bar.by, c->by, sizeof(bar.by));
         return bar_table_put(a, &bar);
@@ -163,11 +163,13 @@ err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred 
     if (group == NULL)
         return E_UNKNOWN_GROUP;
     bool is_new = !bars_has_identity(a->state, c->group_id, &c->identity);
+    const bool was_provisional = bar_table_get(a->state, c->group_id, &c->identity, &bar) &&
+                                 (bars_is_mirrored(&bar) || bars_is_for_gap(&bar));
     err_t err = bar_edit_add_member(a, group, c);
     if (err != E_OK || !bar_table_get(a->state, c->group_id, &c->identity, &bar))
         return err;
     a->result->changed |= is_new;
-    if (is_new && !bars_is_mirrored(&bar))
+    if ((is_new || was_provisional) && !bars_is_mirrored(&bar))
         ks_ledger_note_bar(a, &bar);
     if (a->state->level >= REMOVALS_LEVEL) {
         bar_edit_report(a, group, &bar, is_new);

@@ -16,8 +16,8 @@ void bar_edit_add_named_key(const struct ks_state *state, struct barred_record *
 /* Passes the holders that a bar may match to revoke_report(), from REMOVALS_LEVEL on. NULL: all groups. */
 void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct barred_record *bar,
                      bool is_withdrawal);
-/* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL,
- * E_NO_MEMORY. */
+/* Adds a bar without evicting the member. An existing bar stays, but one that a peer or a receipt could lift
+ * becomes the operator's. E_FULL, E_NO_MEMORY. */
 err_t bar_edit_add_member(struct ks_apply *a, const struct ks_group *group,
                           const struct cmd_member_barred *c);
 /* Deletes one group's bar on exactly this identity, and fills in the result. E_NOT_FOUND. */

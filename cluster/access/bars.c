@@ -7,6 +7,11 @@ bool bars_is_mirrored(const struct barred_record *bar)
     return strncmp(bar->by, BARRED_BY_PEER, strlen(BARRED_BY_PEER)) == 0;
 }
 
+bool bars_is_for_gap(const struct barred_record *bar)
+{
+    return strcmp(bar->by, BARRED_BY_GAP) == 0;
+}
+
 bool bars_has_identity(const struct ks_state *state, uint32_t group_id, const struct identity *identity)
 {
     return bar_table_get(state, group_id, identity, NULL);

@@ -23,6 +23,10 @@ bool bars_match_ids(const struct ks_state *state, uint32_t owner_id, uint32_t ex
 /* Whether the group has a bar on exactly this identity. Removals are ignored. */
 bool bars_has_identity(const struct ks_state *state, uint32_t group_id, const struct identity *identity);
 bool bars_is_mirrored(const struct barred_record *bar);
+/* The author of the bars that a restored cluster sets if the receipts have forgotten withdrawals. */
+#define BARRED_BY_GAP "(restore: no recent receipt)"
+/* A recent receipt lifts such a bar. */
+bool bars_is_for_gap(const struct barred_record *bar);
 
 /* Identifies the issuer, because CAs with one name can issue the same mark. 0 (unknown) matches any. */
 uint64_t bars_issuer_of(const struct ks_state *state, uint64_t mark, const struct x509_path *path);

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "cluster/access/bar_edit.h"
@@ -51,11 +50,6 @@ err_t apply_ledger_start(struct ks_apply *a)
 
 /* ---- Repeating a withdrawal ---- */
 
-static bool is_gap_bar(const struct barred_record *bar)
-{
-    return strcmp(bar->by, BARRED_BY_GAP) == 0;
-}
-
 static err_t repeat_bar(struct ks_apply *a, uint32_t group_id, const struct withdrawal *entry)
 {
     struct cmd_peer_barred c = {
@@ -70,7 +64,7 @@ static err_t repeat_bar(struct ks_apply *a, uint32_t group_id, const struct with
     }
     if (removals_find_or_init(a->state, &entry->identity, 0, &bar) && barred_record_applies(&bar, group_id))
         return E_OK;
-    if (bar_table_get(a->state, group_id, &entry->identity, &bar) && is_gap_bar(&bar))
+    if (bar_table_get(a->state, group_id, &entry->identity, &bar) && bars_is_for_gap(&bar))
         bar_table_delete(a, group_id, &entry->identity);
     return ks_apply_peer_barred(a, &c);
 }
@@ -198,15 +192,16 @@ err_t ks_apply_receipt_merged(struct ks_apply *a, const struct cmd_receipt_merge
     if (ks_state_group(a->state, c->group_id) == NULL)
         return err;
     struct ledger_group *group = ks_ledger_group(a->state, c->group_id);
+    /* A receipt from before the backup, or before one that was merged, says nothing about later changes. */
+    const bool confirms =
+        c->version >= MAX(ledger->restored_version, group->merged_version) && !ledger_has_gap(ledger);
     if (group->contact_ms == 0)
         group->contact_ms = a->now_ms;
     group->handover_ms = a->now_ms; /* A removed router may have come long before the others. */
     group->merged_version = MAX(group->merged_version, c->version);
     group->mode_version = MAX(group->mode_version, c->mode_version);
     group->acl_version = MAX(group->acl_version, c->acl_version);
-    /* A receipt from before the backup says nothing about later changes. */
-    if (c->version >= ledger->restored_version && !ledger_has_gap(ledger))
-        group->is_unconfirmed = false;
+    group->is_unconfirmed = c->is_incomplete || (group->is_unconfirmed && !confirms);
     return err;
 }
 
@@ -220,7 +215,7 @@ err_t ks_apply_group_accepted(struct ks_apply *a, const struct cmd_group_accepte
     group->left_encrypt_ms = 0;
     ks_ledger_advance(a, 0);
     for (size_t at = 0; c->readmit && bar_table_next(a->state, c->group_id, &at, &bar);)
-        if (is_gap_bar(&bar))
+        if (bars_is_for_gap(&bar))
             bar_table_delete(a, c->group_id, &bar.identity);
     return E_OK;
 }

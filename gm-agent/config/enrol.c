@@ -204,7 +204,8 @@ static err_t note_saved(struct enrol_job *a, const struct conf_node *root, struc
     a->agent_port = (uint16_t)port;
     site->saved_path = a->config_path;
     site->keeps_socket = conf_has(root, "status_socket");
-    site->keeps_datapath = conf_has(datapath, "wan") || (!site->has_backend && strcasecmp(backend, "none") == 0);
+    site->keeps_datapath =
+        conf_has(datapath, "wan") || (!site->has_backend && strcasecmp(backend, "none") == 0);
     return err;
 }
 
@@ -431,7 +432,8 @@ bool enrol_job_run(struct enrol_job *job)
         fprintf(stderr, "gm-agent: %s: %s\nThe token has been used; create a new one on the key server.\n",
                 error.file, error.message);
     if (err == E_OK && job->site.saved_path != NULL)
-        puts("The group, servers, address and key were replaced. Other settings were kept, unless given as options.");
+        puts("The group, servers, address and key were replaced. Other settings were kept, unless given as "
+             "options.");
     if (err == E_OK && !job->site.keeps_datapath && job->site.lan_count > 0)
         print_interfaces(&job->site);
     enrol_grant_close(&grant);

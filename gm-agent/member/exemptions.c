@@ -11,8 +11,8 @@ static struct prefix host_or_any(const struct addr *address, uint8_t family)
     return prefix;
 }
 
-static void add_entry(struct exemptions *out, enum policy_origin origin, unsigned paths, struct selector match,
-                      bool replies_only)
+static void add_entry(struct exemptions *out, enum policy_origin origin, unsigned paths,
+                      struct selector match, bool replies_only)
 {
     match.deny = true;
     for (size_t i = out->fail_close_count; i < out->count; i++)

@@ -50,6 +50,7 @@ err_t receipt_body_seal(struct receipt *out, struct core *core, const struct ks_
     receipt_header_encode(&head, &header);
     identity_encode(&w, member);
     identity_encode(&w, &config->identity);
+    write_u32(&w, group->record.id);
     write_u8(&w, (uint8_t)config->mode);
     selector_list_write(&w, config->selectors, config->selector_count);
     write_u64(&w, known.mode_version);
@@ -66,8 +67,27 @@ err_t receipt_body_seal(struct receipt *out, struct core *core, const struct ks_
     return err;
 }
 
+/* A group that the backup lacks gets another ID when the operator creates it again. Its withdrawals are left out
+ * until then, so that they do not count as merged. */
+static void read_withdrawals(struct writer *w, struct reader *r, const struct ks_state *state,
+                             const struct identity *own_group, uint32_t own_id)
+{
+    for (struct withdrawal entry; withdrawal_next(r, &entry);) {
+        if (entry.group_id != BAR_ALL_GROUPS) {
+            const struct ks_group *group = entry.group_id == own_id
+                                               ? ks_state_group_by_identity(state, own_group)
+                                               : ks_state_group(state, entry.group_id);
+            if (group == NULL)
+                continue;
+            entry.group_id = group->record.id;
+        }
+        withdrawal_encode(w, &entry);
+    }
+}
+
 err_t receipt_body_open(struct receipt_body *out, struct core *core, struct bytes receipt)
 {
+    uint8_t plaintext[RECEIPT_LEN_MAX];
     struct receipt_header header;
     struct wrap_key key = {};
     size_t len = 0;
@@ -77,19 +97,22 @@ err_t receipt_body_open(struct receipt_body *out, struct core *core, struct byte
     if (err == E_OK)
         err = keywrap_open_bytes(&key, bytes_slice(receipt, 0, RECEIPT_HEADER_LEN),
                                  bytes_slice(receipt, RECEIPT_HEADER_LEN, receipt.len - RECEIPT_HEADER_LEN),
-                                 out->plaintext, &len);
+                                 plaintext, &len);
     secret_close(&key.key);
     if (err != E_OK)
         return err;
-    struct reader r = reader_over((struct bytes){out->plaintext, len});
+    struct reader r = reader_over((struct bytes){plaintext, len});
     out->version = header.version;
     identity_decode(&r, &out->member);
     identity_decode(&r, &out->group);
+    const uint32_t group_id = read_u32(&r);
     out->mode = read_u8(&r);
     out->acl_count = selector_list_read(&r, out->acl, POLICY_SELECTOR_MAX);
     out->mode_version = read_u64(&r);
     out->acl_version = read_u64(&r);
     out->forgotten_version = read_u64(&r);
-    out->withdrawals = read_rest(&r);
+    struct writer w = writer_over(out->withdrawal_buffer, sizeof(out->withdrawal_buffer));
+    read_withdrawals(&w, &r, core_state(core), &out->group, group_id);
+    out->withdrawals = writer_bytes(&w);
     return reader_end(&r);
 }

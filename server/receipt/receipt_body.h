@@ -1,7 +1,7 @@
 /* receipt_body.h - the contents of a receipt (proto/group/receipt.h):
  *
- *   member | group identity | mode (1) | ACL | mode version (8) | ACL version (8) | forgotten version (8) |
- *   withdrawals, oldest first
+ *   member | group identity | group ID (4) | mode (1) | ACL | mode version (8) | ACL version (8) |
+ *   forgotten version (8) | withdrawals, oldest first
  *
  * The withdrawals are those of all groups, so that any agent can repair the cluster. The body is therefore
  * encrypted, with the header as associated data. */
@@ -17,8 +17,8 @@ struct receipt_body {
     enum group_mode mode;
     struct selector acl[POLICY_SELECTOR_MAX];
     size_t acl_count;
-    struct bytes withdrawals; /* in plaintext */
-    uint8_t plaintext[RECEIPT_LEN_MAX];
+    struct bytes withdrawals; /* those that concern this cluster's groups, under its IDs; in the buffer */
+    uint8_t withdrawal_buffer[RECEIPT_LEN_MAX];
 };
 
 /* The header of the receipts that this cluster issues now. */

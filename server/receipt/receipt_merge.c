@@ -33,17 +33,27 @@ static bool extends_acl(const struct receipt_body *body, const struct group_conf
                               (struct coverage_acl){body->acl, body->acl_count});
 }
 
-bool receipt_merge_is_needed(const struct ks_state *state, const struct receipt_body *body)
+static bool has_stronger_terms(const struct ks_state *state, const struct receipt_body *body)
+{
+    const struct ks_group *group = ks_state_group_by_identity(state, &body->group);
+    if (group == NULL)
+        return false;
+    const struct ledger_group known = ledger_group_of(&state->ledger, group->record.id);
+    return raises_mode(body, &group->record.config, known) || extends_acl(body, &group->record.config, known);
+}
+
+static bool is_unrecorded(const struct ks_state *state, const struct receipt_body *body)
 {
     const struct ledger_record *ledger = &state->ledger;
     const struct ks_group *group = ks_state_group_by_identity(state, &body->group);
-    if (group != NULL) {
-        const struct ledger_group known = ledger_group_of(ledger, group->record.id);
-        if (body->version > known.merged_version || raises_mode(body, &group->record.config, known) ||
-            extends_acl(body, &group->record.config, known))
-            return true;
-    }
+    if (group != NULL && body->version > ledger_group_of(ledger, group->record.id).merged_version)
+        return true;
     return body->version > ledger->merged_version || count_lacking(ledger, body) != 0;
+}
+
+bool receipt_merge_is_needed(const struct ks_state *state, const struct receipt_body *body)
+{
+    return is_unrecorded(state, body) || has_stronger_terms(state, body);
 }
 
 /* ---- The command ---- */
@@ -84,29 +94,29 @@ static void merge_withdrawals(struct core *core, const struct receipt_body *body
                                               .forgotten_version = body->forgotten_version,
                                               .mode_version = body->mode_version,
                                               .acl_version = body->acl_version,
+                                              .is_incomplete = has_stronger_terms(core_state(core), body),
                                               .withdrawals = body->withdrawals});
 }
 
 /* ---- The revision ---- */
 
-/* Returns false if the combined ACL would be too long. */
+/* Returns whether it has changed the group. An ACL that would be too long stays as it is. */
 static bool strengthen(struct group_config *config, struct ledger_group known,
-                       const struct receipt_body *body, bool *out_changed)
+                       const struct receipt_body *body)
 {
     struct selector combined[POLICY_SELECTOR_MAX];
-    const struct coverage_acl own = {config->selectors, config->selector_count};
-    const struct coverage_acl later = {body->acl, body->acl_count};
-    if (raises_mode(body, config, known)) {
+    const bool raises = raises_mode(body, config, known);
+    size_t count = 0;
+    if (raises)
         config->mode = body->mode;
-        *out_changed = true;
-    }
-    if (!extends_acl(body, config, known))
-        return true;
-    const size_t count = coverage_union(combined, later, own);
+    if (extends_acl(body, config, known))
+        count = coverage_union(combined, (struct coverage_acl){body->acl, body->acl_count},
+                               (struct coverage_acl){config->selectors, config->selector_count});
+    if (count == 0)
+        return raises;
     memcpy(config->selectors, combined, count * sizeof(combined[0]));
     config->selector_count = count;
-    *out_changed = true;
-    return count != 0;
+    return true;
 }
 
 static bool delete_withdrawn_keys(struct policy *document, const struct ks_state *state,
@@ -131,31 +141,29 @@ static void on_revised(struct policy_draft *draft)
     struct core *core = draft->core;
     struct receipt_body *body = draft->context;
     core->is_merging_receipt = false;
-    if (draft->outcome == DRAFT_ACCEPTED)
-        merge_withdrawals(core, body);
-    else if (draft->outcome == DRAFT_INVALID)
+    const bool is_settled = draft->outcome == DRAFT_ACCEPTED || draft->outcome == DRAFT_INVALID;
+    if (is_settled && has_stronger_terms(core_state(core), body))
         limited_event(core, RESTORE_RECEIPT_REFUSED, identity_format(&body->member, member),
-                      draft->result.why);
+                      draft->outcome == DRAFT_INVALID ? draft->result.why
+                                                      : "its ACL and the restored one have too many entries");
+    const bool is_revised = draft->outcome == DRAFT_ACCEPTED && draft->proposed != NULL;
+    if (is_revised || (is_settled && is_unrecorded(core_state(core), body)))
+        merge_withdrawals(core, body);
     free(body);
     policy_draft_free(draft);
 }
 
-/* Edits the draft's document. Sets its outcome unless there is something to commit. */
-static void edit_policy(struct policy_draft *draft, const struct receipt_body *body)
+/* Returns whether there is something to commit. */
+static bool edit_policy(struct policy *document, const struct ks_state *state,
+                        const struct receipt_body *body)
 {
-    const struct ks_state *state = core_state(draft->core);
     const struct ks_group *group = ks_state_group_by_identity(state, &body->group);
-    draft->document->has_anchors = false; /* Unchanged CRLs need no check against the history. */
-    bool is_changed = delete_withdrawn_keys(draft->document, state, body);
-    if (group != NULL && !strengthen(policy_find_group_named(draft->document, group->record.config.name),
-                                     ledger_group_of(&state->ledger, group->record.id), body, &is_changed)) {
-        snprintf(draft->result.why, sizeof(draft->result.why),
-                 "its ACL and that of group %s need more than %d entries together", group->record.config.name,
-                 POLICY_SELECTOR_MAX);
-        draft->outcome = DRAFT_INVALID;
-    } else if (!is_changed) {
-        draft->outcome = DRAFT_ACCEPTED;
-    }
+    document->has_anchors = false; /* Unchanged CRLs need no check against the history. */
+    bool is_changed = delete_withdrawn_keys(document, state, body);
+    if (group != NULL)
+        is_changed |= strengthen(policy_find_group_named(document, group->record.config.name),
+                                 ledger_group_of(&state->ledger, group->record.id), body);
+    return is_changed;
 }
 
 void receipt_merge_start(struct core *core, struct receipt_body *body)
@@ -171,9 +179,10 @@ void receipt_merge_start(struct core *core, struct receipt_body *body)
     draft->done = on_revised;
     draft->context = body;
     core->is_merging_receipt = true;
-    edit_policy(draft, body);
-    if (draft->outcome == DRAFT_PENDING)
+    if (edit_policy(draft->document, core_state(core), body)) {
         policy_pipeline_run(draft);
-    else
-        on_revised(draft);
+        return;
+    }
+    draft->outcome = DRAFT_ACCEPTED;
+    on_revised(draft);
 }

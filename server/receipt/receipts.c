@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/ignore.h"
-#include "cluster/access/bar_table.h"
+#include "cluster/access/bars.h"
 #include "cluster/keys/timeline.h"
-#include "cluster/state/ks_ledger.h"
+#include "cluster/state/ks_claim.h"
 #include "server/receipt/receipt_merge.h"
 
 /* How long members without a current receipt wait for one that has it. It is shorter than an agent's timeout. */
@@ -55,7 +55,7 @@ static void ignore_result(void *, const struct apply_result *)
 static bool lift_gap_bar(struct core *core, uint32_t group_id, const struct identity *identity)
 {
     struct barred_record bar;
-    if (!bar_table_get(core_state(core), group_id, identity, &bar) || strcmp(bar.by, BARRED_BY_GAP) != 0)
+    if (!bar_table_get(core_state(core), group_id, identity, &bar) || !bars_is_for_gap(&bar))
         return false;
     const struct command command = {.type = CMD_PEER_BARRED,
                                     .time_ms = core_cluster_now(core),

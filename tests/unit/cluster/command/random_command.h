@@ -205,6 +205,7 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         c->u.receipt_merged.forgotten_version = draw_u64(d);
         c->u.receipt_merged.mode_version = draw_u64(d);
         c->u.receipt_merged.acl_version = draw_u64(d);
+        c->u.receipt_merged.is_incomplete = draw_below(d, 2) == 1;
         c->u.receipt_merged.withdrawals = bytes_slice(bytes_of_text("withdrawals"), 0, draw_below(d, 12));
         return;
     case CMD_GROUP_ACCEPTED:

@@ -11,7 +11,7 @@
 #include "tests/lib/seeded.h"
 #include "tests/unit/server/member.h"
 
-enum { SITE_COUNT = 4, PATIENCE_S = 20 };
+enum { SITE_COUNT = 5, PATIENCE_S = 20 };
 
 struct scene {
     struct rig *lost, *backup;
@@ -100,18 +100,25 @@ static void bar(struct rig *rig, uint8_t n)
                                 .u.member_barred = {rig_g1(rig)->record.id, site(rig, n).identity, "test"}});
 }
 
-/* A file cannot lower the mode, so this applies a confirmed request. */
+/* Changes the policy without a revision, which is possible only while there is none. */
+static void apply_directly(struct rig *rig, struct command command)
+{
+    const size_t revisions = rig->state.policy.revision_count;
+    command.time_ms = rig_wall(rig);
+    rig->state.policy.revision_count = 0;
+    rig_apply(rig, &command, NULL, NULL);
+    rig->state.policy.revision_count = revisions;
+    rig_pass(rig, 10);
+}
+
 static void configure(struct rig *rig, enum group_mode mode, const char *network)
 {
     struct group_config config = rig_g1(rig)->record.config;
-    const size_t revisions = rig->state.policy.revision_count;
     config.mode = mode;
     assert_ok(prefix_parse(&config.selectors[0].src, network));
     config.selectors[0].dst = config.selectors[0].src;
     config.selector_count = 1;
-    rig->state.policy.revision_count = 0; /* Otherwise only a revision could change the group. */
-    apply(rig, (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &config});
-    rig->state.policy.revision_count = revisions;
+    apply_directly(rig, (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &config});
 }
 
 static struct rig *restore(struct scene *s)
@@ -238,6 +245,72 @@ static void an_old_receipt_does_not_undo_a_later_decision(void **state)
     assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_PASSIVE);
 }
 
+static void shrinking_the_acl_of_the_backup_drops_no_later_entry(void **state)
+{
+    struct scene *s = *state;
+    configure(s->lost, GROUP_MODE_ENCRYPT, "172.16.0.0/12");
+    const struct receipt receipt = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    configure(rig, GROUP_MODE_RECEIVE_ONLY, "192.168.0.0/17");
+    assert_true(is_served(rig, 1, &receipt));
+    assert_true(protects(rig, "172.16.0.0/12"));
+}
+
+static void a_group_that_is_created_again_gets_its_mode_and_bars(void **state)
+{
+    struct scene *s = *state;
+    configure(s->lost, GROUP_MODE_ENCRYPT, "192.168.0.0/16");
+    bar(s->lost, 3);
+    const struct receipt receipt = receipt_of(s->lost, 1);
+    const struct group_peer peer = site(s->lost, 1);
+    const struct group_config config = rig_g1(s->backup)->record.config;
+    apply_directly(s->backup, (struct command){.type = CMD_GROUP_DELETE, .u.group_delete.name = "G1"});
+    struct rig *rig = restore(s);
+    assert_int_equal(
+        receipts_check(rig->core, &peer, &config.identity, (struct bytes){receipt.data, receipt.len}),
+        RECEIPT_WAIT);
+    rig_pass(rig, 1000);
+    apply_directly(rig, (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &config});
+    rig_pass(rig, 2000);
+    assert_true(is_served(rig, 1, &receipt));
+    assert_int_equal(rig_g1(rig)->record.config.mode, GROUP_MODE_ENCRYPT);
+    assert_false(is_served(rig, 3, &no_receipt));
+}
+
+static void set_long_acl(struct rig *rig, uint8_t first_byte)
+{
+    struct group_config config = rig_g1(rig)->record.config;
+    config.selector_count = POLICY_SELECTOR_MAX / 2 + 1;
+    for (size_t i = 0; i < config.selector_count; i++) {
+        const struct prefix network = {addr_v4(first_byte, (uint8_t)i, 0, 0), 16};
+        config.selectors[i] = (struct selector){.src = network, .dst = network};
+    }
+    apply_directly(rig, (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &config});
+}
+
+static void the_bars_are_merged_even_if_the_acls_cannot_be(void **state)
+{
+    struct scene *s = *state;
+    set_long_acl(s->backup, 20);
+    rig_pass(s->lost, 1000);
+    set_long_acl(s->lost, 30);
+    const struct receipt old = receipt_of(s->lost, 3);
+    bar(s->lost, 3);
+    const struct receipt receipt = receipt_of(s->lost, 1);
+    const struct group_peer peer = site(s->lost, 1);
+    struct rig *rig = restore(s);
+    for (int i = 0; i < PATIENCE_S; i++) {
+        const struct receipt *shown = i % 2 == 0 ? &receipt : &old;
+        assert_int_equal(receipts_check(rig->core, &peer, &rig_g1(rig)->record.config.identity,
+                                        (struct bytes){shown->data, shown->len}),
+                         RECEIPT_WAIT);
+        rig_pass(rig, 1000);
+    }
+    assert_int_equal(rig->applied[CMD_RECEIPT_MERGED], 1);
+    assert_true(ledger_of(rig).is_unconfirmed);
+    assert_false(is_served(rig, 3, &no_receipt));
+}
+
 static void a_receipt_never_lowers_the_mode(void **state)
 {
     struct scene *s = *state;
@@ -287,10 +360,12 @@ static void after_forgotten_withdrawals_only_a_recent_receipt_admits(void **stat
     const struct receipt second = receipt_of(s->lost, 2);
     for (int n = 0; n < LEDGER_WITHDRAWAL_MAX; n++)
         bar(s->lost, (uint8_t)(100 + n));
-    const struct receipt first = receipt_of(s->lost, 1);
+    const struct receipt first = receipt_of(s->lost, 1), fifth = receipt_of(s->lost, 5);
     struct rig *rig = restore(s);
     assert_true(is_served(rig, 1, &first));
     assert_true(is_served(rig, 2, &second));
+    bar(rig, 5); /* An operator's bar replaces that of the gap. */
+    assert_false(is_served(rig, 5, &fifth));
     assert_false(is_served(rig, 3, &removed));
     assert_false(is_served(rig, 3, &first)); /* A receipt speaks only for its owner. */
     assert_false(is_served(rig, 4, &offline));
@@ -360,6 +435,9 @@ int main(void)
         TEST(a_replaced_key_of_the_policy_is_deleted),
         TEST(a_barred_router_gets_no_receipt),
         TEST(an_old_receipt_does_not_undo_a_later_decision),
+        TEST(shrinking_the_acl_of_the_backup_drops_no_later_entry),
+        TEST(a_group_that_is_created_again_gets_its_mode_and_bars),
+        TEST(the_bars_are_merged_even_if_the_acls_cannot_be),
         TEST(a_receipt_never_lowers_the_mode),
         TEST(a_receipt_with_any_bit_changed_counts_as_none),
         TEST(the_handover_starts_again_when_the_first_current_agent_arrives),
