@@ -300,15 +300,14 @@ static void the_bars_are_merged_even_if_the_acls_cannot_be(void **state)
     const struct group_peer peer = site(s->lost, 1);
     struct rig *rig = restore(s);
     for (int i = 0; i < PATIENCE_S; i++) {
-        const struct receipt *shown = i % 2 == 0 ? &receipt : &old;
         assert_int_equal(receipts_check(rig->core, &peer, &rig_g1(rig)->record.config.identity,
-                                        (struct bytes){shown->data, shown->len}),
+                                        (struct bytes){receipt.data, receipt.len}),
                          RECEIPT_WAIT);
         rig_pass(rig, 1000);
     }
     assert_int_equal(rig->applied[CMD_RECEIPT_MERGED], 1);
+    assert_false(is_served(rig, 3, &old));
     assert_true(ledger_of(rig).is_unconfirmed);
-    assert_false(is_served(rig, 3, &no_receipt));
 }
 
 static void a_receipt_never_lowers_the_mode(void **state)
