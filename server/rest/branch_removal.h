@@ -42,6 +42,10 @@ bool branch_removal_resets(const struct branch_removal *removal, const struct ks
 
 /* Refuses a request that would readmit this removed identity without saying so. */
 void branch_readmission_refuse(struct reply *reply, const struct identity *identity);
+/* Branches have no history, so an outdated file could give back a group, secret or credential unnoticed. Refuses
+ * the edit of an existing branch, and returns true, if it may do that. */
+bool branch_readmission_refuse_import(struct reply *reply, const struct branch_record *old,
+                                      const struct branch_edit *edit);
 /* Adds a notice of the readmission to findings, and the credentials with which the removed router can return. */
 void branch_readmission_findings(const struct ks_state *state, const struct identity *identity,
                                  bool by_certificate, bool by_policy_key, json_t *findings);

@@ -74,6 +74,13 @@ check "the only group need not be named" says 'branch 10.1.21.2 added.*G1' branc
 check "--replace says what it drops" says 'drops site Hull, label c=Is it new\?.Dry run' branch add 10.1.21.2 --label a=b --replace --dry-run
 printf 'identity,credential\n10.1.21.2,certificate\n' > "$dir/replace.csv"
 check "also for a file" says 'loses a group or credential.*drops credential enrolment, site Hull' branch add --csv "$dir/replace.csv" --replace --dry-run
+check "an import cannot give it another credential unasked" refuses 'another credential.*--readmit' branch add --csv "$dir/replace.csv" --replace --yes
+printf 'identity,credential,secret\n10.1.21.3,psk,%s\n' "$(openssl rand -hex 16)" > "$dir/old.csv"
+openssl rand -hex 16 > "$dir/new.secret"
+check "a branch is imported with a secret" says 'added' branch add --csv "$dir/old.csv"
+check "the secret is replaced" says 10.1.21.3 branch add 10.1.21.3 --credential psk --secret-file "$dir/new.secret" --replace --yes
+check "the old file cannot bring it back" refuses 'another secret.*--readmit' branch add --csv "$dir/old.csv" --replace --yes
+check "unless that is requested" says 10.1.21.3 branch add --csv "$dir/old.csv" --replace --readmit
 check "a mistyped group is not barred as a member" refuses 'no router is named "G7"' members remove G7
 check "an alias takes options" gives '[.branches[].site] == ["Hull"]' show branches Hull --sort site
 check "explain needs no gm" gives '.fails' explain Hull

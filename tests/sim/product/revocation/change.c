@@ -328,6 +328,7 @@ void change_branches(struct world *w, struct change *change, bool bulk)
         change_request(change, "PUT", body, "/v1/branches/%s", identity_text(change->rows->identity, text));
         return;
     }
+    change->readmit |= change->must_succeed && change->row_count > 1; /* Another row may add a group. */
     json_t *list = json_array();
     for (size_t i = 0; i < change->row_count; i++)
         json_array_append_new(list, branch_json(w, &change->rows[i]));
