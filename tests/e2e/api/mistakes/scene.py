@@ -30,9 +30,9 @@ class Scene:
         else:
             self.enrol(self.subject)
 
-    def enrol(self, site: Site) -> None:
-        command = eventually(SETUP_S, lambda: self.server.run(f"ksctl enrol command {self.group} {site.address}")).stdout
-        site.run(command.replace(" --start", ""))
+    def enrol(self, site: Site, group: str = "", options: str = "") -> None:
+        command = eventually(SETUP_S, lambda: self.server.run(f"ksctl enrol command {group or self.group} {site.address}")).stdout
+        site.run(command.replace(" --start", options))
 
     def set_policy(self, **patch: Any) -> Any:
         """Returns the response when every server has the change."""
@@ -48,9 +48,10 @@ class Scene:
     def start_agent(self, preparation: str = ":") -> None:
         self.subject.run(f"{preparation}; systemctl start gm-agent")
 
-    def register_agent_in(self, identity: int) -> None:
+    def move_agent_to(self, group: str) -> None:
         before = self.registrations()
-        self.subject.edit(r"identity = \d+", f"identity = {identity}")
+        self.enrol(self.subject, group, " --force")
+        self.subject.run("systemctl restart gm-agent")
         eventually(60, lambda: require(self.registrations() > before, "the agent does not register"), 0.2)
 
     def add_key(self) -> None:

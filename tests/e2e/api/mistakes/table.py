@@ -64,8 +64,8 @@ def change_to_sha1(scene: Scene) -> None:
 def move_and_return(scene: Scene) -> None:
     other = scene.identity + 500
     scene.set_policy(groups={"other": {"identity": other, "server_address": scene.server.address, "policy": ACL, "members": [scene.address]}})
-    for identity in other, scene.identity:
-        scene.register_agent_in(identity)
+    for group in "other", scene.group:
+        scene.move_agent_to(group)
 
 
 def enable_anti_replay(scene: Scene) -> None:
