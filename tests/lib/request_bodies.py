@@ -248,8 +248,9 @@ class Server:
             data = response.read()
         return response.status, json.loads(data) if data and "json" in response.getheader("Content-Type", "") else data
 
-    def send(self, route, body, dry_run=False, headers=None):
-        return self.request(route.method, route.path + "?dry_run=true" * dry_run, body, headers)
+    def send(self, route, body, dry_run=False, headers=None, readmit=False):
+        query = "?dry_run=true" if dry_run else "?readmit=true" * readmit
+        return self.request(route.method, route.path + query, body, headers)
 
     def cpu_ms(self, threads="*"):
         """The ID of the event loop's thread is self.pid."""

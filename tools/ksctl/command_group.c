@@ -199,7 +199,7 @@ const struct command group_commands[] = {
      "  --dry-run         preview the change\n"
      "  --yes             accept an ACL that overlaps another group's\n"
      "  --readmit         re-create a deleted group, whose routers regain access",
-     "group add GUEST --protect 172.16.0.0/12", .run = add, .print = policy_print_outcome},
+     "group add G2 --protect 172.16.0.0/12", .run = add, .print = policy_print_outcome},
     {"group acl --protect PREFIX",
      "Print the ACL that protects these networks\n"
      "Checks the prefixes as 'group add' does, and needs no key server.",

@@ -120,7 +120,8 @@ def large_bodies():
         body = padded(route, make(edition))
         counts = []
         for dry_run in True, False:
-            status, response = server.send(route, body if dry_run else body.rstrip(), dry_run)
+            # The server cannot compare so large a change with its history, and therefore requires consent.
+            status, response = server.send(route, body if dry_run else body.rstrip(), dry_run, readmit=name.startswith("policy"))
             expect(status == 200 and response["changed"] != dry_run, route, f"the largest body, dry_run={dry_run}", status, response)
             counts.append(response.get("count", 0))
         expect(counts[0] == counts[1] > 0, route, "changes in the dry run and in the change", status, counts)

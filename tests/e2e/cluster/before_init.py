@@ -18,7 +18,7 @@ QUERIES = {"audit_holders": "?group=G1", "health": "?address=192.0.2.1", "explai
 # The routes and commands that have an answer without a cluster. All others must report that there is none.
 STATUSES = dict.fromkeys("livez health events event_traces debug_show debug cluster ip_traffic metrics explain user openapi".split(), 200)
 STATUSES |= {"cluster_certs": 200, "readyz": 503, "reload": 202, "cluster_join": 409}
-ANSWERED = re.compile(r"status|reload|explain|(un)?debug|repeat|terminal|completion|policy import|version|cluster (status|join)|"
+ANSWERED = re.compile(r"status|reload|explain|(un)?debug|repeat|terminal|completion|policy import|group acl|version|cluster (status|join)|"
                       r"show (tech|logging|ip|events|readyz|voting|metrics|livez|user|monitor|debug|crypto gdoi debug-condition)")
 
 
