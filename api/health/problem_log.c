@@ -288,6 +288,8 @@ static void log_change(struct problem_log *log, const struct health *health, str
         problem->relapses++;
     problem->has_improved = problem->trend == NOT_WORSE;
     problem->logged = verdict->cause;
+    if (subject->to == NULL && verdict->site == NULL) /* No path has to work before this cause is cleared. */
+        problem->to.addr.family = 0;
     problem->trend = STEADY;
     problem->evidence_ms = MAX(verdict->evidence_ms, verdict->contact_ms);
 }

@@ -59,9 +59,8 @@ static void report_readmission(struct search *search, const struct policy_grant 
     if (!count_work(search, DESCRIPTION_COST))
         return;
     policy_text_grant(grant, text);
-    for (size_t i = 0; i < search->found->listed; i++)
-        if (strcmp(search->found->lines[i], text) == 0)
-            return;
+    if (policy_text_has(search->found, text))
+        return;
     if (search->found->listed < POLICY_READMIT_LISTED_MAX)
         policy_text_add(search->found, "%s", text);
     else

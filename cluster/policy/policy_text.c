@@ -33,6 +33,14 @@ void policy_text_add(struct policy_text *text, const char *format, ...)
     va_end(args);
 }
 
+bool policy_text_has(const struct policy_text *text, const char *line)
+{
+    for (size_t i = 0; i < text->listed; i++)
+        if (strcmp(text->lines[i], line) == 0)
+            return true;
+    return false;
+}
+
 /* ---- Edits ---- */
 
 static const char *added_or_removed(const struct policy_edit *edit)

@@ -16,6 +16,7 @@ struct policy_text {
 
 struct policy_text *policy_text_new(size_t capacity); /* NULL if memory is short */
 void PRINTF_LIKE(2, 3) policy_text_add(struct policy_text *text, const char *format, ...);
+bool policy_text_has(const struct policy_text *text, const char *line); /* to avoid listing it twice */
 /* Describes the first max_lines changes, and counts all of them. E_NO_MEMORY. */
 err_t policy_text_changes(const struct policy_diff *diff, size_t max_lines, struct policy_text **out);
 /* The same for a caller that only displays the difference between two documents. */

@@ -57,7 +57,7 @@ fi
 start_server 2
 require "cluster.crt, cluster.key, ca.crt: two servers form a quorum" has_quorum 2
 require "policy.refused: server 1 is ready, and reports its rejected file" answers 1 /readyz '.reason | startswith("degraded: file rejected")'
-for n in 1 2; do check "server $n is at the current level" answers $n /v1/cluster ".level == $current_level"; done
+for n in 1 2; do check "server $n is at level 7, since server 3 may still need it" answers $n /v1/cluster '.level == 7'; done
 check "api.crt, api.key: the API keeps its certificate" netlab_wait 10 has_recorded_certificate
 check "unrecorded: the lost registration is reported" logs ksd1 KS_MINORITY_UNRECORDED
 check "audit-pending: the denied request reaches the audit log" \

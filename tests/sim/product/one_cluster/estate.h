@@ -194,6 +194,8 @@ void membership_reconcile(struct estate *estate);
 
 /* ---- succession.c ---- */
 int succession_recover(struct estate *estate, int machine); /* returns the new cluster */
+/* G-IKEv2 carries no receipts, so only the operator can confirm a group without other members. */
+void succession_accept_without_receipts(struct estate *estate, int cluster);
 
 /* ---- branches.c ---- */
 void branches_open(struct estate *estate, const char *protocol);

@@ -327,4 +327,6 @@ void play_outage(struct estate *e)
         if (e->machines[i].confirmed_ms + BACKUP_SLACK_MS < e->sim->now_ms)
             expect_honest_backup(e, (int)i);
     restart_with_ikev1(e, rejecting, true);
+    if (rejecting != 0) /* The restart ends the fault between two looks, and erases its evidence. */
+        health_begin_again();
 }

@@ -123,6 +123,7 @@ static void revert_majority(struct estate *e, int intact)
     machines_erase(e, others);
     e->current = succession_recover(e, intact);
     use_sender_ids(e);
+    succession_accept_without_receipts(e, e->current);
 }
 
 /* The lost period includes elections, whose terms the reverted majority must not reuse. */

@@ -81,8 +81,7 @@ int succession_recover(struct estate *e, int machine)
     return machine_begin_cluster(e, machine, e->machines[machine].cluster);
 }
 
-/* G-IKEv2 carries no receipts, so only the operator can confirm a group without other members. */
-static void accept_without_receipts(struct estate *e, int cluster)
+void succession_accept_without_receipts(struct estate *e, int cluster)
 {
     EACH (i, branches_all(e))
         if (!e->branches[i].host.config.gikev2)
@@ -99,7 +98,7 @@ static void let_members_move(struct estate *e, int cluster)
     unsigned restarting = draw(e, 2) == 0 ? branches_all(e) : draw_some(e, branches_all(e));
     branches_restart_during(e, restarting, LOOK_MS + draw(e, MOVE_MS));
     e->current = cluster;
-    accept_without_receipts(e, cluster);
+    succession_accept_without_receipts(e, cluster);
 }
 
 static void replace_by_restore(struct estate *e, struct backup_copy backup)
