@@ -256,7 +256,10 @@ static void track(const struct problem_log *log, struct problem *problem,
         problem->trend_ms = log->now_ms;
     if (problem->logged == CAUSE_NONE && !is_continuous)
         problem->since_ms = MAX(onset_ms(log, verdict), problem->seen_ms);
-    if (trend == STEADY)
+    if (trend == STEADY && health_causes[verdict->cause].scope == SCOPE_PATH)
+        problem->evidence_ms =
+            log->now_ms - log->offset_ms; /* It is probed more often than it is reported. */
+    else if (trend == STEADY)
         problem->evidence_ms = MAX(verdict->evidence_ms, verdict->contact_ms);
     problem->trend = trend;
     problem->remark = NULL;

@@ -159,7 +159,7 @@ static void enrolled_only_evicts_shared_keys_but_not_branches(void **state)
 
 static void the_upgrade_binds_each_key_without_evicting_it(void **state)
 {
-    enum { UNUSED_KEY = 1, AT_HOME, MOVED, IN_BOTH, ENROLLED_AGAIN };
+    enum : uint8_t { UNUSED_KEY = 1, AT_HOME, MOVED, IN_BOTH, ENROLLED_AGAIN };
     static const unsigned expected[] = {[UNUSED_KEY] = 1 << BLUE,
                                         [AT_HOME] = 1 << BLUE,
                                         [MOVED] = 1 << RED,
@@ -202,7 +202,7 @@ static void a_key_follows_its_group_to_a_new_number(void **state)
 
 static void a_removal_covers_every_instance_of_the_router_and_no_other(void **state)
 {
-    enum { FIRST = 1, SECOND, THIRD, REPLACED, OTHER };
+    enum : uint8_t { FIRST = 1, SECOND, THIRD, REPLACED, OTHER };
     struct ks *ks = *state;
     assert_ok(ks_raise_level(ks, BOUND_KEYS_LEVEL));
     enrol(ks, FIRST, BLUE, 0);

@@ -94,9 +94,9 @@ static int setup_previous_level(void **state)
 static void renewing_5000_certificates_early_causes_one_reset(UNUSED void **state)
 {
     for (unsigned n = 0; n < FLEET; n++)
-        install_certificate(n, now_s() + 30 * DAY_S + (uint64_t)n * 10 * DAY_S / FLEET);
+        install_certificate(n, now_s() + UINT64_C(30) * DAY_S + (uint64_t)n * 10 * DAY_S / FLEET);
     for (unsigned hour = 0, next = 0; hour < 45 * 24; hour++) {
-        for (; next < FLEET && routers[next].until_s <= now_s() + 30 * DAY_S; next++)
+        for (; next < FLEET && routers[next].until_s <= now_s() + UINT64_C(30) * DAY_S; next++)
             install_certificate(next, now_s() + YEAR_S);
         pass(HOUR_MS);
         assert_int_equal(resets, hour + 1 >= 30 * 24);

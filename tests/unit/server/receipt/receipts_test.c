@@ -11,7 +11,7 @@
 #include "tests/lib/seeded.h"
 #include "tests/unit/server/member.h"
 
-enum { SITE_COUNT = 5, PATIENCE_S = 20 };
+enum : uint8_t { SITE_COUNT = 5, PATIENCE_S = 20 };
 
 struct scene {
     struct rig *lost, *backup;
