@@ -21,18 +21,20 @@ enum {
     SECRET_LEN = 24,
 };
 
-static struct command rise; /* to the cluster's first level above 1 */
-static uint64_t rise_index;
+/* A new cluster rises to the level at which it can serve, and then to the current one. */
+static struct rise {
+    struct command command;
+    uint64_t index;
+} rises[2];
 static uint64_t log_ends[SIM_SERVER_MAX];
 
 void old_data_applied(struct sim_server *s, const struct command *command, const struct apply_result *result)
 {
     if (result->err == E_OK && command->type == CMD_KEYS_MADE)
         conversion.first_keys = command->u.keys_made.rekey;
-    if (result->err == E_OK && command->type == CMD_CLUSTER_LEVEL_SET && rise_index == 0) {
-        rise = *command;
-        rise_index = s->cluster->applied_index + 1;
-    }
+    if (result->err == E_OK && command->type == CMD_CLUSTER_LEVEL_SET)
+        rises[command->u.cluster_level_set.level > CONVERTED_LEVEL] =
+            (struct rise){*command, s->cluster->applied_index + 1};
 }
 
 static const struct ks_state *leader_state(struct sim *sim)
@@ -95,19 +97,21 @@ static void form_cluster(struct sim *sim)
     sim_run(sim, sim->now_ms + COMMAND_MS);
 }
 
-/* The rise is alone in its entry, and has the same length at any level. */
+/* A rise is alone in its entry, and has the same length at any level. */
 static err_t copy_entry(void *batch, const struct wal_entry *entry)
 {
     static uint8_t data[BATCH_LEN_MAX];
     struct wal_entry copy = *entry;
     err_t err = E_OK;
-    if (entry->index == rise_index) {
+    for (const struct rise *rise = rises; rise < rises + ARRAY_LEN(rises); rise++) {
+        if (entry->index != rise->index)
+            continue;
         memcpy(data, entry->data.data, entry->data.len);
         struct writer w = writer_over(data + BATCH_HEADER_LEN + 1, entry->data.len - BATCH_HEADER_LEN - 1);
-        err = command_encode(&w, &rise, 1);
+        err = command_encode(&w, &rise->command, 1);
         copy.data.data = data;
     }
-    return err == E_OK && entry->index >= rise_index ? wal_batch_add(batch, &copy) : err;
+    return err == E_OK && entry->index >= rises[0].index ? wal_batch_add(batch, &copy) : err;
 }
 
 static void rewrite_log(struct sim_server *s)
@@ -127,11 +131,11 @@ static void rewrite_log(struct sim_server *s)
     wal_close(wal);
 }
 
-/* The power cut discards the stores. At level 1, the replay rejects both the rise and the command with the keys. */
+/* The power cut discards the stores. At level 1, the replay rejects the rises and the command with the keys. */
 static void lower_level(struct sim *sim, uint32_t level)
 {
     conversion_crash(sim, conversion_all_servers(sim), true);
-    rise.u.cluster_level_set.level = level;
+    rises[0].command.u.cluster_level_set.level = rises[1].command.u.cluster_level_set.level = level;
     EACH (i, conversion_all_servers(sim))
         rewrite_log(&sim->servers[i]);
     conversion.phase = PHASE_OLD_RELEASE;
@@ -166,6 +170,7 @@ static void register_members(struct sim *sim, unsigned count)
 
 static void raise_level(struct sim *sim, uint32_t level)
 {
+    struct command rise = {.type = CMD_CLUSTER_LEVEL_SET};
     struct cmd_cluster_level_set *set = &rise.u.cluster_level_set;
     *set = (struct cmd_cluster_level_set){.level = level, .server_count = sim->server_count};
     EACH (i, conversion_all_servers(sim))

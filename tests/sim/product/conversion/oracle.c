@@ -89,9 +89,7 @@ void conversion_applied(struct sim_server *s, const struct command *command,
         sim_trace(s->sim, "server %d: rejects %s: %s", s->index, command_name(command->type),
                   err_text(result->err));
     } else if (has_converted(s)) {
-        /* The same command may go on to the current level, or a later one does. */
-        if (command->type == CMD_CLUSTER_LEVEL_SET &&
-            (conversion.index == 0 || s->cluster->applied_index < conversion.index))
+        if (command->type == CMD_CLUSTER_LEVEL_SET && command->u.cluster_level_set.level == CONVERTED_LEVEL)
             check_conversion(s);
     } else if (command->type == CMD_MEMBER_BARRED) {
         conversion.committed.barred = 1U << BARRED_MEMBER;
