@@ -15,7 +15,7 @@ from typing import Any, Callable, Iterable
 from diagnoses import Diagnosis, ask_agent, ask_servers, explain_by_api, problems_of, require_same_steps
 from network import CRASH, SETUP_S, Failure, Machine, Server, create_cluster, create_wan, eventually, require
 from scene import Scene
-from table import FAULTS, HARMLESS, NOT_RUNNING, NOTE, PAIRS, ROUTER, SINGLE, WORKING, Row
+from table import FAULTS, HARMLESS, NOT_RUNNING, NOTE, PAIRS, POLICY_KEY, ROUTER, SINGLE, WORKING, Row
 
 QUIET_S = 40  # This is longer than the key servers take to report a stopped agent or a second failed registration.
 AGREEMENT_S = 30  # An agent needs 30 s to try three servers.
@@ -69,7 +69,9 @@ class Trial:
         eventually(SETUP_S, lambda: self.require_healthy(scene.peer.address))
         backend = scene.server.api(f"/v1/branches/{scene.peer.address}")["backend"]
         require(options.expect_backend in (None, backend), f"the agents have selected the {backend} backend")
-        if row.subject == WORKING:
+        if row.subject == POLICY_KEY:
+            scene.move_key_to_policy()
+        if row.subject in (WORKING, POLICY_KEY):
             scene.start_agent()
             scene.await_traffic()
             eventually(SETUP_S, lambda: self.require_healthy(scene.address))

@@ -30,9 +30,9 @@ class Scene:
         else:
             self.enrol(self.subject)
 
-    def enrol(self, site: Site, group: str = "", options: str = "") -> None:
-        command = eventually(SETUP_S, lambda: self.server.run(f"ksctl enrol command {group or self.group} {site.address}")).stdout
-        site.run(command.replace(" --start", options))
+    def enrol(self, site: Site) -> None:
+        command = eventually(SETUP_S, lambda: self.server.run(f"ksctl enrol command {self.group} {site.address}")).stdout
+        site.run(command.replace(" --start", ""))
 
     def set_policy(self, **patch: Any) -> Any:
         """Returns the response when every server has the change."""
@@ -48,14 +48,18 @@ class Scene:
     def start_agent(self, preparation: str = ":") -> None:
         self.subject.run(f"{preparation}; systemctl start gm-agent")
 
-    def move_agent_to(self, group: str) -> None:
+    def register_agent_in(self, identity: int) -> None:
         before = self.registrations()
-        self.enrol(self.subject, group, " --force")
-        self.subject.run("systemctl restart gm-agent")
+        self.subject.edit(r"identity = \d+", f"identity = {identity}")
         eventually(60, lambda: require(self.registrations() > before, "the agent does not register"), 0.2)
 
     def add_key(self) -> None:
         self.set_policy(psk={self.address: {"secret": self.key}})
+
+    def move_key_to_policy(self) -> None:
+        self.key = (self.subject.files / "etc/gm-agent.conf.psk").read_text().strip()
+        self.server.run(f"ksctl enrol revoke {self.address}")
+        self.add_key()
 
     def start_router(self, **settings: Any) -> None:
         self.add_key()

@@ -12,6 +12,7 @@ from scene import ACL, Scene
 
 # The subject before the mistake: a site that passes traffic, a site whose agent has never run, or a third-party router that is switched off.
 WORKING, ENROLLED, ROUTER = "working", "enrolled", "router"
+POLICY_KEY = "policy-key"  # As WORKING, but with a key of the policy, which is not bound to one group.
 
 
 @dataclass(frozen=True)
@@ -64,8 +65,8 @@ def change_to_sha1(scene: Scene) -> None:
 def move_and_return(scene: Scene) -> None:
     other = scene.identity + 500
     scene.set_policy(groups={"other": {"identity": other, "server_address": scene.server.address, "policy": ACL, "members": [scene.address]}})
-    for group in "other", scene.group:
-        scene.move_agent_to(group)
+    for identity in other, scene.identity:
+        scene.register_agent_in(identity)
 
 
 def enable_anti_replay(scene: Scene) -> None:
@@ -91,7 +92,7 @@ WRONG_KEY = "keys differ|wrong pre-shared key"
 # These rows share a cluster, whose status must stay healthy.
 HARMLESS = [
     Row("restart", WORKING, lambda s: s.subject.run("systemctl restart gm-agent"), state="healthy", traffic_flows=True),
-    Row("moved-back", WORKING, move_and_return, state="healthy", traffic_flows=True),
+    Row("moved-back", POLICY_KEY, move_and_return, state="healthy", traffic_flows=True),
     Row("removed", WORKING, lambda s: s.server.run(f"ksctl branch remove {s.address}"),
         "removed", remedies.ENROL, f"{PATH}|{CREDENTIALS}|unknown peer", state=NOTE, agent_cause="refuse|reject|removed", agent_state="failed"),
     Row("barred", WORKING, lambda s: s.server.run(f"ksctl members remove {s.group} {s.address}"),
