@@ -65,7 +65,7 @@ static bool count_holder(struct stale_holders *s, const struct addr *addr, struc
         const struct identity host = identity_from_addr(addr);
         has_own_key = lookup_own_key(s->txn, &host, &own_key);
     }
-    old_credentials_add(&s->old, age, is_member, has_own_key ? &own_key : NULL);
+    old_credentials_add(&s->old, age, is_member, key, addr, has_own_key ? &own_key : NULL);
     return age != CREDENTIAL_CURRENT;
 }
 

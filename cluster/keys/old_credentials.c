@@ -5,7 +5,7 @@
 #include "cluster/state/ks_psk.h"
 
 void old_credentials_add(struct old_credentials *old, enum credential_age age, bool is_member,
-                         const struct psk_record *own_key)
+                         struct key_ref key, const struct addr *addr, const struct psk_record *own_key)
 {
     if (is_member) {
         old->members++;
@@ -15,7 +15,8 @@ void old_credentials_add(struct old_credentials *old, enum credential_age age, b
     bool is_enrolled = own_key != NULL && own_key->enrolment.is_set && own_key->psk.len != 0;
     old->has_expired |= age == CREDENTIAL_EXPIRED;
     old->has_replaced |= age == CREDENTIAL_REPLACED;
-    old->has_replaced_by_enrolment |= age == CREDENTIAL_REPLACED && is_enrolled;
+    old->has_replaced_own_key |=
+        age == CREDENTIAL_REPLACED && (is_enrolled || key.bits == 8 * addr_len(addr));
 }
 
 uint64_t old_credentials_reset_ms(const struct old_credentials *old, uint64_t previous_reset_ms)
@@ -23,7 +24,7 @@ uint64_t old_credentials_reset_ms(const struct old_credentials *old, uint64_t pr
     bool most_expired = old->expired_members > 1 && 2 * old->expired_members > old->members;
     bool ends_certificate = old->has_expired && !most_expired;
     bool ends_rotation = old->has_replaced && old->replaced_members == 0;
-    if (!ends_certificate && !ends_rotation && !old->has_replaced_by_enrolment)
+    if (!ends_certificate && !ends_rotation && !old->has_replaced_own_key)
         return NEVER;
     return previous_reset_ms != 0 ? previous_reset_ms + OLD_CREDENTIALS_GAP_MS : 0;
 }
@@ -33,7 +34,8 @@ static void add_holder(struct old_credentials *old, const struct ks_state *state
 {
     enum credential_age age =
         credential_age(claim.key, claim.cert != NULL ? claim.cert->until_s : 0, calendar_s);
-    old_credentials_add(old, age, is_member, claim.key.replaced ? ks_psk_enrolled(state, claim.peer) : NULL);
+    old_credentials_add(old, age, is_member, claim.key, claim.peer,
+                        claim.key.replaced ? ks_psk_enrolled(state, claim.peer) : NULL);
 }
 
 static struct old_credentials summarize(const struct ks_state *state, const struct ks_group *group,

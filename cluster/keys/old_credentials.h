@@ -5,9 +5,9 @@
  *
  *   - A holder's certificate has expired. If the certificates of most members have, the clock or the CA is the
  *     likelier fault, and a reset would stop the group, so expiry is then ignored.
- *   - An enrolment has replaced a holder's key.
- *   - A former holder has a replaced key, and no member still uses one. The operator installs a supplied secret on
- *     the servers before the routers, and a reset in between would cut them off.
+ *   - A holder's own key has been replaced, or an enrolment has given it one.
+ *   - A former holder has a replaced key, and no member still uses one. The operator installs a shared secret on
+ *     the servers before the routers, and a reset in between would cut them all off.
  *
  * In the two excepted cases, the reset follows the next KEK renewal.
  *
@@ -24,12 +24,12 @@ constexpr uint64_t OLD_CREDENTIALS_GAP_MS = 13 * UINT64_C(60000);
 /* A summary of the credentials that hold a group's KEK. */
 struct old_credentials {
     size_t members, expired_members, replaced_members;
-    bool has_expired, has_replaced, has_replaced_by_enrolment; /* These include the former holders. */
+    bool has_expired, has_replaced, has_replaced_own_key; /* These include the former holders. */
 };
 
 /* own_key is the key for exactly the holder's address, or NULL. It matters only for a replaced key. */
 void old_credentials_add(struct old_credentials *old, enum credential_age age, bool is_member,
-                         const struct psk_record *own_key);
+                         struct key_ref key, const struct addr *addr, const struct psk_record *own_key);
 /* Returns the earliest start of the reset that these credentials need, or NEVER if they wait for the KEK renewal
  * or need none. The time may have passed. */
 uint64_t old_credentials_reset_ms(const struct old_credentials *old, uint64_t previous_reset_ms);

@@ -70,14 +70,31 @@ static void a_new_enrolment_ends_the_old_key_in_120_s_and_the_next_in_15_minutes
     network_close(n);
 }
 
-static void a_supplied_secret_ends_when_the_last_member_has_the_new_one(UNUSED void **state)
+static void set_secret(struct rig *rig, size_t key, const char *secret)
+{
+    secret_close(&rig->psks[key].secret);
+    assert_ok(secret_set(&rig->psks[key].secret, bytes_of_text(secret)));
+    rig_reload(rig);
+}
+
+static void a_new_secret_for_one_address_ends_the_old_one_in_120_s(UNUSED void **state)
+{
+    struct network *n = network_new(CLUSTER_LEVEL);
+    n->rig->psks[0].peer = (struct prefix){n->sites[0].config.local.addr, 32};
+    set_secret(n->rig, 0, RIG_PSK);
+    network_start(n);
+    n->sites[0].offline = true;
+    set_secret(n->rig, 0, "the next secret of this router");
+    assert_true(await_cut_off(n, 0) <= DEADLINE_MS);
+    network_close(n);
+}
+
+static void a_shared_secret_ends_when_the_last_member_has_the_new_one(UNUSED void **state)
 {
     static const char secret[] = "the next secret of all branches";
     struct network *n = network_open(CLUSTER_LEVEL);
-    secret_close(&n->rig->psks[1].secret); /* the key for 10.1.14.0/24 */
-    assert_ok(secret_set(&n->rig->psks[1].secret, bytes_of_text(secret)));
     events_mark();
-    rig_reload(n->rig);
+    set_secret(n->rig, 1, secret); /* the key for 10.1.14.0/24 */
     for (size_t i = 0; i < AGENTS; i++) {
         run(n, DEADLINE_MS);
         assert_int_equal(events_since(KS_GROUP_RESET), 0);
@@ -93,7 +110,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_new_enrolment_ends_the_old_key_in_120_s_and_the_next_in_15_minutes),
-        cmocka_unit_test(a_supplied_secret_ends_when_the_last_member_has_the_new_one),
+        cmocka_unit_test(a_new_secret_for_one_address_ends_the_old_one_in_120_s),
+        cmocka_unit_test(a_shared_secret_ends_when_the_last_member_has_the_new_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
