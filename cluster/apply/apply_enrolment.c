@@ -50,6 +50,19 @@ static void bind_key(struct ks_apply *a, struct psk_record *key)
     key->binding = (struct key_binding){.count = 1, .groups = {group_id}};
 }
 
+/* A router has one agent in a group, so its other key for that group is one of an address that it has left. */
+static void unlink_previous_address(struct ks_apply *a, const struct psk_record *key)
+{
+    const struct psk_record *other;
+    for (size_t at = 0; (other = ks_psk_next_of_router(a->state, key->router_id, &at)) != NULL;) {
+        if (other == key || !key_binding_has(&other->binding, key->enrolment.group_id))
+            continue;
+        struct ks_psk *previous = ks_psk_find(a->state, &other->peer);
+        previous->record.router_id = 0;
+        ks_write_psk(a, previous);
+    }
+}
+
 /* The new key may be on a replacement router, so it does not inherit the old key's router. */
 static void link_key(struct ks_apply *a, struct psk_record *key, const struct addr *address)
 {
@@ -63,6 +76,7 @@ static void link_key(struct ks_apply *a, struct psk_record *key, const struct ad
         sibling->record.router_id = read_u64(&random) | 1;
     key->router_id = sibling->record.router_id;
     ks_write_psk(a, sibling);
+    unlink_previous_address(a, key);
 }
 
 err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)

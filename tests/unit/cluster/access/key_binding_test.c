@@ -202,14 +202,15 @@ static void a_key_follows_its_group_to_a_new_number(void **state)
 
 static void a_removal_covers_every_instance_of_the_router_and_no_other(void **state)
 {
-    enum : uint8_t { FIRST = 1, SECOND, THIRD, REPLACED, OTHER };
+    enum : uint8_t { FIRST = 1, SECOND, THIRD, RENUMBERED, REPLACED, OTHER };
     struct ks *ks = *state;
     assert_ok(ks_raise_level(ks, BOUND_KEYS_LEVEL));
     enrol(ks, FIRST, BLUE, 0);
     enrol(ks, SECOND, RED, FIRST);
-    enrol(ks, THIRD, GREEN, FIRST);
     enrol(ks, REPLACED, GREEN, FIRST);
     enrol(ks, REPLACED, GREEN, 0); /* Another router now has this address. */
+    enrol(ks, RENUMBERED, GREEN, FIRST);
+    enrol(ks, THIRD, GREEN, FIRST); /* The same agent has moved here. */
     enrol(ks, OTHER, BLUE, 0);
     join(ks, FIRST, BLUE);
     edit_branch(ks, &(struct branch_edit){.branch.identity = member_id(SECOND), .remove = true});
