@@ -4,7 +4,7 @@
 
 static void codec_withdrawal(struct codec *c, struct withdrawal *entry)
 {
-    codec_enum(c, &entry->kind, WITHDRAWN_GROUP_KEYS);
+    codec_enum(c, &entry->kind, WITHDRAWN_CRL);
     codec_u64(c, &entry->version);
     if (codec_present(c, entry->group_id != BAR_ALL_GROUPS))
         codec_u32(c, &entry->group_id);
@@ -53,6 +53,8 @@ void ledger_record_fields(struct codec *c, struct ledger_record *r)
         codec_u64(c, &r->restored_version);
         codec_u64(c, &r->merged_version);
         codec_u64(c, &r->gap_version);
+        codec_u64(c, &r->crl_version);
+        codec_u64(c, &r->crl_ms);
         codec_bytes(c, r->origin_id, sizeof(r->origin_id));
         codec_wrapped(c, &r->key);
     }

@@ -17,6 +17,8 @@ enum withdrawal_kind {
     WITHDRAWN_KEY = 3,         /* The pre-shared key for 'peer' was deleted or replaced. */
     WITHDRAWN_CERTIFICATE = 4, /* The certificate with 'mark' is no longer accepted. */
     WITHDRAWN_GROUP_KEYS = 5,  /* The group was reset to exclude holders that it cannot name. */
+    WITHDRAWN_ANCHOR = 6,      /* The CA whose ID is 'mark' is no longer a trust anchor. */
+    WITHDRAWN_CRL = 7,         /* The CRLs of the anchor named 'identity' list more, such as 'mark'. */
 };
 
 struct withdrawal {
@@ -50,6 +52,8 @@ struct ledger_record {
     uint64_t restored_version;         /* and its version */
     uint64_t merged_version;           /* of the newest receipt that was merged, or restored_version */
     uint64_t gap_version;              /* Withdrawals up to this version may be missing. */
+    uint64_t crl_version;              /* of the newest WITHDRAWN_CRL whose CRL is not loaded; 0: none */
+    uint64_t crl_ms;                   /* when that became known */
     uint8_t origin_id[CLUSTER_ID_LEN]; /* of the cluster from which all restores descend */
     struct wrapped key;                /* of the receipts */
 

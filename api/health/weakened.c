@@ -20,6 +20,16 @@ static void add_problems(struct health *health, struct health_group *group,
                 : "no current receipt has been merged, so it may have the backup's mode and ACL");
         health_tally(health, group, &(struct health_subject){}, &verdict);
     }
+    for (size_t i = 0; i < ledger->withdrawal_count; i++) {
+        const struct withdrawal *entry = &ledger->withdrawals[i];
+        if (entry->kind != WITHDRAWN_CRL || entry->version != ledger->crl_version)
+            continue;
+        struct health_verdict verdict = {.since_ms = ledger->crl_ms, .evidence_ms = health->now_ms};
+        verdict_set(&verdict, CAUSE_RESTORE_CRL_OUTDATED,
+                    "a receipt shows that trust anchor %.*s had a newer CRL", (int)entry->identity.len,
+                    (const char *)entry->identity.data);
+        health_tally(health, group, &(struct health_subject){}, &verdict);
+    }
     if (known.left_encrypt_ms != 0 && group->record->config.mode != GROUP_MODE_ENCRYPT) {
         struct health_verdict verdict = {.since_ms = known.left_encrypt_ms, .evidence_ms = health->now_ms};
         verdict_set(&verdict, CAUSE_ENCRYPTION_OFF, "its mode was lowered from encrypt to %s",

@@ -83,3 +83,25 @@ bool certificate_keeps_trust(const struct anchor_record *old, const struct ancho
     }
     return keeps;
 }
+
+/* Comparing whole lists first is linear, and spares most updates a search for each entry. */
+uint64_t certificate_newly_listed(const struct anchor_record *old, const struct anchor_record *next)
+{
+    struct bytes before[CRL_INDEX_CRL_MAX], after[CRL_INDEX_CRL_MAX];
+    const size_t before_count = old != NULL ? list_marks(old, before) : 0,
+                 after_count = list_marks(next, after);
+    for (size_t i = 0; i < after_count; i++) {
+        bool is_known = false;
+        for (size_t k = 0; k < before_count && !is_known; k++)
+            is_known = crl_marks_contain(before[k], after[i]);
+        for (struct reader r = reader_over(after[i]); !is_known && reader_left(&r) >= CRL_MARK_LEN;) {
+            const struct x509_serial serial = {.mark = read_u64(&r)};
+            bool is_listed = false;
+            for (size_t k = 0; k < before_count && !is_listed; k++)
+                is_listed = crl_marks_revoke(before[k], 0, serial);
+            if (!is_listed)
+                return serial.mark;
+        }
+    }
+    return 0;
+}

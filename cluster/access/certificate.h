@@ -18,5 +18,7 @@ bool certificate_is_listed(const struct anchor_record *anchor, uint64_t mark, co
 /* True if 'next' is the same CA as 'old' and revokes nothing more, as after most CRL updates. old is NULL for
  * a new anchor, whose CRLs must be empty because they may apply to the certificates of other anchors. */
 bool certificate_keeps_trust(const struct anchor_record *old, const struct anchor_record *next);
+/* Returns the mark of a certificate that the CRLs of 'next' list and those of 'old' do not, or 0. old may be NULL. */
+uint64_t certificate_newly_listed(const struct anchor_record *old, const struct anchor_record *next);
 
 #endif

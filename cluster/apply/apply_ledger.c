@@ -10,6 +10,7 @@
 #include "cluster/access/revoke.h"
 #include "cluster/apply/branch_change.h"
 #include "cluster/apply/handlers.h"
+#include "cluster/apply/ledger_trust.h"
 #include "cluster/keys/apply.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_ledger.h"
@@ -78,7 +79,7 @@ static void discard_keys(struct ks_apply *a, struct ks_group *group)
     ks_write_group(a, group);
 }
 
-/* A key of the policy has already been deleted by a revision (server/receipt/receipt_merge.c). */
+/* An anchor or a key of the policy has already been deleted by a revision (server/receipt/receipt_merge.c). */
 static err_t repeat(struct ks_apply *a, const struct withdrawal *entry)
 {
     const struct psk_record *key = ks_ledger_withdrawn_key(a->state, entry);
@@ -167,9 +168,15 @@ static err_t merge_withdrawals(struct ks_apply *a, const struct cmd_receipt_merg
     for (struct reader r = reader_over(c->withdrawals); err == E_OK && withdrawal_next(&r, &entry);) {
         if (!ks_ledger_lacks(ledger, &entry))
             continue;
-        err = repeat(a, &entry);
+        if (entry.kind == WITHDRAWN_CRL)
+            ledger_trust_drop_earlier(ledger, &entry);
+        else
+            err = repeat(a, &entry);
         ks_ledger_insert(ledger, &entry);
     }
+    if (ledger_trust_check_crls(a))
+        for (size_t i = 0; i < a->state->group_count; i++)
+            discard_keys(a, a->state->groups[i]);
     if (c->forgotten_version > ledger->merged_version) {
         ledger->gap_version = c->forgotten_version;
         ledger->forgotten_version = MAX(ledger->forgotten_version, c->forgotten_version);
@@ -214,6 +221,8 @@ err_t ks_apply_group_accepted(struct ks_apply *a, const struct cmd_group_accepte
     group->is_unconfirmed = false;
     group->left_encrypt_ms = 0;
     ks_ledger_advance(a, 0);
+    if (c->readmit)
+        ledger_trust_accept_crls(a);
     for (size_t at = 0; c->readmit && bar_table_next(a->state, c->group_id, &at, &bar);)
         if (bars_is_for_gap(&bar))
             bar_table_delete(a, c->group_id, &bar.identity);

@@ -135,6 +135,21 @@ static bool delete_withdrawn_keys(struct policy *document, const struct ks_state
     return document->psk_count != before;
 }
 
+static bool delete_withdrawn_anchors(struct policy *document, const struct ks_state *state,
+                                     const struct receipt_body *body)
+{
+    const size_t before = document->anchor_count;
+    struct withdrawal entry;
+    for (struct reader r = reader_over(body->withdrawals); withdrawal_next(&r, &entry);) {
+        if (entry.kind != WITHDRAWN_ANCHOR || !ks_ledger_lacks(&state->ledger, &entry))
+            continue;
+        for (size_t i = document->anchor_count; i-- > 0;)
+            if (document->anchors[i].facts.ca_id == entry.mark)
+                KS_ARRAY_REMOVE(document->anchors, document->anchor_count, i);
+    }
+    return document->anchor_count != before;
+}
+
 static void on_revised(struct policy_draft *draft)
 {
     char member[ID_TEXT_MAX];
@@ -158,8 +173,9 @@ static bool edit_policy(struct policy *document, const struct ks_state *state,
                         const struct receipt_body *body)
 {
     const struct ks_group *group = ks_state_group_by_identity(state, &body->group);
-    document->has_anchors = false; /* Unchanged CRLs need no check against the history. */
-    bool is_changed = delete_withdrawn_keys(document, state, body);
+    /* Without the section, unchanged CRLs need no check against the history. */
+    document->has_anchors = delete_withdrawn_anchors(document, state, body);
+    bool is_changed = delete_withdrawn_keys(document, state, body) || document->has_anchors;
     if (group != NULL)
         is_changed |= strengthen(policy_find_group_named(document, group->record.config.name),
                                  ledger_group_of(&state->ledger, group->record.id), body);

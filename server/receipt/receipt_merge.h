@@ -1,6 +1,6 @@
 /* receipt_merge.h - brings a restored cluster up to date with a receipt of the cluster that it replaced.
  *
- * A revision first raises the group's mode, extends its ACL and deletes withdrawn keys of the policy. One command
+ * A revision first raises the group's mode, extends its ACL and deletes withdrawn keys and anchors. One command
  * then repeats the other withdrawals and records the receipt's version. Only one merge runs at a time, and the
  * member's retransmission starts an interrupted one again. */
 #ifndef SERVER_RECEIPT_RECEIPT_MERGE_H

@@ -120,8 +120,8 @@ static bool read_receipt(struct core *core, const struct group_peer *peer, const
     return true;
 }
 
-enum receipt_verdict receipts_check(struct core *core, const struct group_peer *peer,
-                                    const struct identity *wanted, struct bytes receipt)
+enum receipt_verdict receipts_check(struct core *core, struct group_peer *peer, const struct identity *wanted,
+                                    struct bytes receipt)
 {
     const struct ks_state *state = core_state(core);
     if (state->ledger.restored_ms == 0)
@@ -137,6 +137,7 @@ enum receipt_verdict receipts_check(struct core *core, const struct group_peer *
         return RECEIPT_WAIT;
     if (group == NULL)
         return RECEIPT_PROCEED;
+    peer->receipt_version = own_version;
     const struct ks_member *member = ks_group_member(group, &peer->identity);
     if (!is_moving && member != NULL && member->record.last_ms > state->ledger.restored_ms)
         own_version = state->ledger.restored_version; /* It has been served before, so it need not wait. */

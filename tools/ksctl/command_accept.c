@@ -23,7 +23,8 @@ const struct command accept_commands[] = {
      "Ends the alarms restore-unconfirmed and encryption-off. Receipts that arrive\n"
      "later are still merged.\n"
      "  --readmit  also admit the routers that a restore has barred for lack of a\n"
-     "             recent receipt, although some of them may have been removed",
+     "             recent receipt, although some of them may have been removed,\n"
+     "             and stop waiting for newer CRLs in all groups",
      "group accept G1", .route = PATH_group_accept, .run = accept_group, .render = render_accepted},
     {},
 };

@@ -185,6 +185,8 @@ static void draw_ledger_record(struct draw *d, struct ledger_record *r)
         r->restored_version = draw_u64(d);
         r->merged_version = draw_u64(d);
         r->gap_version = draw_u64(d);
+        r->crl_version = draw_u64(d);
+        r->crl_ms = draw_u64(d);
         draw_bytes(d, r->origin_id, sizeof(r->origin_id));
         r->key.len = KEYWRAP_KEY_LEN + KEYWRAP_OVERHEAD;
         draw_bytes(d, r->key.data, r->key.len);
@@ -195,7 +197,7 @@ static void draw_ledger_record(struct draw *d, struct ledger_record *r)
                                              draw_u64(d), draw_u64(d), draw_u64(d), coin(d)};
     r->withdrawal_count = draw_below(d, coin(d) ? 4 : LEDGER_WITHDRAWAL_MAX + 1);
     for (struct withdrawal *entry = r->withdrawals; entry < r->withdrawals + r->withdrawal_count; entry++) {
-        *entry = (struct withdrawal){.kind = draw_below(d, WITHDRAWN_GROUP_KEYS + 1), .version = draw_u64(d)};
+        *entry = (struct withdrawal){.kind = draw_below(d, WITHDRAWN_CRL + 1), .version = draw_u64(d)};
         entry->group_id = coin(d) ? draw_u32(d) : BAR_ALL_GROUPS;
         entry->mark = coin(d) ? draw_u64(d) : 0;
         if (coin(d))

@@ -5,9 +5,11 @@
 #include "cluster/access/bars.h"
 #include "cluster/apply/ks_restore.h"
 #include "cluster/state/ks_psk.h"
+#include "proto/crypto/crl_index.h"
 #include "proto/group/coverage.h"
 #include "server/receipt/receipts.h"
 #include "server/succession/handover.h"
+#include "tests/lib/pki.h"
 #include "tests/lib/seeded.h"
 #include "tests/unit/server/member.h"
 
@@ -143,10 +145,9 @@ static struct rig *restore(struct scene *s)
 }
 
 /* Repeats the request once a second until it no longer has to wait, and returns whether it is granted. */
-static bool is_served(struct rig *rig, uint8_t n, const struct receipt *receipt)
+static bool is_peer_served(struct rig *rig, struct group_peer peer, const struct receipt *receipt)
 {
     const struct identity wanted = rig_g1(rig)->record.config.identity;
-    struct group_peer peer = site(rig, n);
     struct admit_offer offer;
     struct group_policy policy = {};
     for (int waited_s = 0; receipts_check(rig->core, &peer, &wanted,
@@ -158,6 +159,11 @@ static bool is_served(struct rig *rig, uint8_t n, const struct receipt *receipt)
     const enum admit_result result = admit_begin(rig->core, &peer, &wanted, &offer, &policy);
     group_policy_close(&policy);
     return result == ADMIT_GRANTED;
+}
+
+static bool is_served(struct rig *rig, uint8_t n, const struct receipt *receipt)
+{
+    return is_peer_served(rig, site(rig, n), receipt);
 }
 
 static bool protects(const struct rig *rig, const char *network)
@@ -262,7 +268,7 @@ static void a_group_that_is_created_again_gets_its_mode_and_bars(void **state)
     configure(s->lost, GROUP_MODE_ENCRYPT, "192.168.0.0/16");
     bar(s->lost, 3);
     const struct receipt receipt = receipt_of(s->lost, 1);
-    const struct group_peer peer = site(s->lost, 1);
+    struct group_peer peer = site(s->lost, 1);
     const struct group_config config = rig_g1(s->backup)->record.config;
     apply_directly(s->backup, (struct command){.type = CMD_GROUP_DELETE, .u.group_delete.name = "G1"});
     struct rig *rig = restore(s);
@@ -297,7 +303,7 @@ static void the_bars_are_merged_even_if_the_acls_cannot_be(void **state)
     const struct receipt old = receipt_of(s->lost, 3);
     bar(s->lost, 3);
     const struct receipt receipt = receipt_of(s->lost, 1);
-    const struct group_peer peer = site(s->lost, 1);
+    struct group_peer peer = site(s->lost, 1);
     struct rig *rig = restore(s);
     for (int i = 0; i < PATIENCE_S; i++) {
         assert_int_equal(receipts_check(rig->core, &peer, &rig_g1(rig)->record.config.identity,
@@ -380,6 +386,114 @@ static void after_forgotten_withdrawals_only_a_recent_receipt_admits(void **stat
     assert_false(is_served(rig, 100, &no_receipt));
 }
 
+/* ---- Certificates that have never registered. That of site n has the mark n. ---- */
+
+static struct pki_cert company, partner;
+
+/* The CRL revokes the marks from 100 on. */
+static void trust(struct rig *rig, const struct pki_cert *ca, uint8_t revoked_count)
+{
+    uint8_t marks[UINT8_MAX * CRL_MARK_LEN];
+    struct writer w = writer_over(marks, sizeof(marks));
+    struct crl_index index = {};
+    for (unsigned i = 0; i < revoked_count; i++)
+        write_u64(&w, 100 + i);
+    assert_ok(crl_index_put(&index, &(struct crl_summary){.marks = writer_bytes(&w)}, 0));
+    struct command set = {.type = CMD_ANCHOR_SET};
+    set.u.anchor_set.anchor = (struct anchor_record){
+        .cert = {ca->der, ca->len}, .crl = {index.data, index.len}, .crl_digest = {revoked_count}};
+    set.u.anchor_set.anchor.facts.ca_id = x509_ca_id_of((struct bytes){ca->der, ca->len});
+    strcpy(set.u.anchor_set.anchor.name, ca == &company ? "company" : "partner");
+    apply_directly(rig, set);
+    crl_index_close(&index);
+    rig_pass(rig, 2000);
+}
+
+static int setup_with_anchors(void **state)
+{
+    setup(state);
+    struct scene *s = *state;
+    pki_make_ca(&company, NULL, "company");
+    pki_make_ca(&partner, NULL, "partner");
+    for (int i = 0; i < 2; i++) {
+        trust(i == 0 ? s->backup : s->lost, &company, 1);
+        trust(i == 0 ? s->backup : s->lost, &partner, 0);
+    }
+    return 0;
+}
+
+static bool is_certificate_served(struct rig *rig, uint8_t n, const struct receipt *receipt)
+{
+    struct group_peer peer = site(rig, n);
+    peer.proof = PROOF_CERT;
+    peer.proof_tag = ks_claim_tag(&rig->state, PROOF_CERT, &peer.endpoint.addr);
+    peer.certificate.mark = n;
+    return is_peer_served(rig, peer, receipt);
+}
+
+static void with_an_outdated_crl_only_a_recent_receipt_admits_a_certificate(void **state)
+{
+    struct scene *s = *state;
+    const struct receipt old = receipt_of(s->lost, 2);
+    trust(s->lost, &company, 2);
+    trust(s->lost, &company, 3);
+    const struct receipt current = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_certificate_served(rig, 102, &no_receipt));
+    const uint32_t generation = rig_g1(rig)->record.generation;
+    assert_true(is_certificate_served(rig, 1, &current));
+    assert_true(rig_g1(rig)->record.generation > generation);
+    assert_false(is_certificate_served(rig, 102, &no_receipt));
+    assert_false(is_certificate_served(rig, 2, &old));
+    assert_true(is_served(rig, 4, &no_receipt));
+    trust(rig, &company, 2);
+    assert_false(is_certificate_served(rig, 102, &no_receipt));
+    trust(rig, &company, 3);
+    assert_true(is_certificate_served(rig, 2, &old));
+}
+
+static void a_crl_that_is_loaded_before_the_first_receipt_costs_nothing(void **state)
+{
+    struct scene *s = *state;
+    trust(s->lost, &company, 2);
+    const struct receipt current = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    trust(rig, &company, 2);
+    rig_pass(rig, 600000);
+    const uint32_t generation = rig_g1(rig)->record.generation;
+    assert_true(is_certificate_served(rig, 1, &current));
+    assert_true(is_certificate_served(rig, 9, &no_receipt));
+    assert_int_equal(rig_g1(rig)->record.generation, generation);
+}
+
+static void only_readmit_accepts_an_outdated_crl(void **state)
+{
+    struct scene *s = *state;
+    trust(s->lost, &company, 2);
+    const struct receipt current = receipt_of(s->lost, 1), second = receipt_of(s->lost, 2);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 1, &current));
+    for (int readmit = 0; readmit < 2; readmit++) {
+        apply(rig, (struct command){.type = CMD_GROUP_ACCEPTED,
+                                    .u.group_accepted = {rig_g1(rig)->record.id, readmit}});
+        assert_true(is_served(rig, 2, &second));
+        assert_int_equal(is_certificate_served(rig, 9, &no_receipt), readmit);
+    }
+}
+
+static void a_deleted_anchor_is_deleted_again_unless_it_came_back(void **state)
+{
+    struct scene *s = *state;
+    apply_directly(s->lost, (struct command){.type = CMD_ANCHOR_DELETE, .u.anchor_delete.name = "company"});
+    apply_directly(s->lost, (struct command){.type = CMD_ANCHOR_DELETE, .u.anchor_delete.name = "partner"});
+    trust(s->lost, &partner, 0);
+    const struct receipt current = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 1, &current));
+    assert_int_equal(rig->state.anchor_count, 1);
+    assert_string_equal(rig->state.anchors[0]->record.name, "partner");
+}
+
 /* ---- The union of two ACLs, compared with a first match for every packet of a small space ---- */
 
 static struct selector draw_entry(void)
@@ -424,6 +538,7 @@ static void the_union_encrypts_exactly_what_either_acl_does(void **)
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define ANCHOR_TEST(name) cmocka_unit_test_setup_teardown(name, setup_with_anchors, teardown)
 
 int main(void)
 {
@@ -441,6 +556,10 @@ int main(void)
         TEST(a_receipt_with_any_bit_changed_counts_as_none),
         TEST(the_handover_starts_again_when_the_first_current_agent_arrives),
         TEST(after_forgotten_withdrawals_only_a_recent_receipt_admits),
+        ANCHOR_TEST(with_an_outdated_crl_only_a_recent_receipt_admits_a_certificate),
+        ANCHOR_TEST(a_crl_that_is_loaded_before_the_first_receipt_costs_nothing),
+        ANCHOR_TEST(only_readmit_accepts_an_outdated_crl),
+        ANCHOR_TEST(a_deleted_anchor_is_deleted_again_unless_it_came_back),
         cmocka_unit_test_setup(the_union_encrypts_exactly_what_either_acl_does, seeded_setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
