@@ -127,6 +127,17 @@ static err_t read_groups(struct survey *s)
     return err;
 }
 
+static err_t read_restore_time(struct survey *s)
+{
+    struct ledger_record *ledger = malloc(sizeof(*ledger));
+    const err_t err = ledger != NULL ? ks_rows_get_ledger_record(s->txn, TABLE_META, ledger_row_key(), ledger)
+                                     : E_NO_MEMORY;
+    if (err == E_OK)
+        s->restored_ms = ledger->restored_ms;
+    free(ledger);
+    return err == E_NOT_FOUND ? E_OK : err;
+}
+
 err_t survey_init_groups(struct survey *s, struct store_txn *txn, struct health *health)
 {
     *s = (struct survey){.txn = txn, .health = health};
@@ -139,6 +150,8 @@ err_t survey_init_groups(struct survey *s, struct store_txn *txn, struct health 
 err_t survey_init(struct survey *s, struct store_txn *txn, struct health *health, const struct identity *only)
 {
     err_t err = survey_init_groups(s, txn, health);
+    if (err == E_OK)
+        err = read_restore_time(s);
     if (err == E_OK)
         err = add_provisioned(s, only);
     for (size_t i = 0; i < s->group_count && err == E_OK; i++) {

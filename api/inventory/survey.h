@@ -16,6 +16,7 @@ struct survey {
     struct health *health;
     struct survey_group *groups[GROUP_MAX]; /* in the order of their IDs */
     size_t group_count;
+    uint64_t restored_ms; /* as in ledger_record */
     struct router_set routers;
     struct member_rows *quiet; /* members that have gone quiet, in key order; judged after all others */
     size_t quiet_count, quiet_capacity;

@@ -61,7 +61,8 @@ bool standing_is_superseded(struct survey *s, const struct router *router, size_
     const struct router *successor = router != NULL && router->registered != 0 ? router : NULL;
     if (successor == NULL && !ks_claim_has_pool_address(claim))
         successor = router_set_find_at(&s->routers, claim->peer);
-    return successor != NULL && successor->joined_ms > contact_ms;
+    /* A backup lacks the later contacts of both, so it cannot show that one has replaced the other. */
+    return successor != NULL && successor->joined_ms > contact_ms && successor->contact_ms > s->restored_ms;
 }
 
 void standing_name_successor(struct survey *s, const struct router *router, const struct addr *address,

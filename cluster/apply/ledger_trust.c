@@ -4,7 +4,6 @@
 #include <sys/param.h>
 
 #include "cluster/access/certificate.h"
-#include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_ledger.h"
 
 static bool is_crl_of(const struct withdrawal *entry, const struct anchor_record *anchor)
@@ -16,14 +15,10 @@ static bool is_crl_of(const struct withdrawal *entry, const struct anchor_record
 
 static bool is_missing_crl(const struct ks_state *state, const struct withdrawal *entry)
 {
-    bool has_anchor = false;
-    for (size_t i = 0; i < state->anchor_count; i++) {
-        const struct anchor_record *anchor = &state->anchors[i]->record;
-        if (certificate_is_listed(anchor, entry->mark, NULL))
-            return false;
-        has_anchor |= is_crl_of(entry, anchor);
-    }
-    return has_anchor;
+    for (size_t i = 0; i < state->anchor_count; i++)
+        if (is_crl_of(entry, &state->anchors[i]->record))
+            return !certificate_is_listed(&state->anchors[i]->record, entry->mark, NULL);
+    return false;
 }
 
 static bool is_trusted_elsewhere(const struct ks_state *state, const struct anchor_record *anchor)
@@ -86,7 +81,7 @@ bool ledger_trust_check_crls(struct ks_apply *a)
     uint64_t version = 0;
     for (size_t i = 0; ledger->restored_ms != 0 && i < ledger->withdrawal_count; i++) {
         const struct withdrawal *entry = &ledger->withdrawals[i];
-        if (entry->kind == WITHDRAWN_CRL && is_missing_crl(a->state, entry))
+        if (is_missing_crl(a->state, entry))
             version = MAX(version, entry->version);
     }
     const bool is_newer = version > ledger->crl_version;
@@ -112,7 +107,7 @@ void ledger_trust_accept_crls(struct ks_apply *a)
 {
     struct ledger_record *ledger = &a->state->ledger;
     for (size_t i = ledger->withdrawal_count; i-- > 0;)
-        if (ledger->withdrawals[i].kind == WITHDRAWN_CRL && is_missing_crl(a->state, &ledger->withdrawals[i]))
+        if (is_missing_crl(a->state, &ledger->withdrawals[i]))
             KS_ARRAY_REMOVE(ledger->withdrawals, ledger->withdrawal_count, i);
     ledger_trust_check_crls(a);
 }
