@@ -4,7 +4,7 @@
 
 static void codec_withdrawal(struct codec *c, struct withdrawal *entry)
 {
-    codec_enum(c, &entry->kind, WITHDRAWN_CRL);
+    codec_enum(c, &entry->kind, WITHDRAWN_REPLACED);
     codec_u64(c, &entry->version);
     if (codec_present(c, entry->group_id != BAR_ALL_GROUPS))
         codec_u32(c, &entry->group_id);
@@ -80,4 +80,10 @@ struct ledger_group ledger_group_of(const struct ledger_record *ledger, uint32_t
 bool ledger_has_gap(const struct ledger_record *ledger)
 {
     return ledger->gap_version > ledger->restored_version;
+}
+
+/* merged_version may be that of another restore of the same backup, which knew nothing of the gap. */
+bool ledger_is_new_gap(const struct ledger_record *ledger, uint64_t forgotten_version)
+{
+    return forgotten_version > (ledger_has_gap(ledger) ? ledger->merged_version : ledger->restored_version);
 }

@@ -19,6 +19,7 @@ enum withdrawal_kind {
     WITHDRAWN_GROUP_KEYS = 5,  /* The group was reset to exclude holders that it cannot name. */
     WITHDRAWN_ANCHOR = 6,      /* The CA whose ID is 'mark' is no longer a trust anchor. */
     WITHDRAWN_CRL = 7,         /* The CRLs of the anchor named 'identity' list more, such as 'mark'. */
+    WITHDRAWN_REPLACED = 8,    /* As 1 or 2, but its address has a new key, so no registration ends this. */
 };
 
 struct withdrawal {
@@ -69,5 +70,7 @@ struct row_key ledger_row_key(void); /* in TABLE_META */
 struct ledger_group ledger_group_of(const struct ledger_record *ledger, uint32_t group_id);
 /* Whether the receipts that were merged since the latest restore had forgotten withdrawals that it lacks. */
 bool ledger_has_gap(const struct ledger_record *ledger);
+/* Whether a receipt with this forgotten version shows a gap that is not known yet. */
+bool ledger_is_new_gap(const struct ledger_record *ledger, uint64_t forgotten_version);
 
 #endif

@@ -82,18 +82,21 @@ static void discard_keys(struct ks_apply *a, struct ks_group *group)
 /* An anchor or a key of the policy has already been deleted by a revision (server/receipt/receipt_merge.c). */
 static err_t repeat(struct ks_apply *a, const struct withdrawal *entry)
 {
+    enum withdrawal_kind kind = entry->kind;
+    if (kind == WITHDRAWN_REPLACED)
+        kind = entry->group_id == BAR_ALL_GROUPS ? WITHDRAWN_BRANCH : WITHDRAWN_MEMBER;
     const struct psk_record *key = ks_ledger_withdrawn_key(a->state, entry);
     err_t err = E_OK;
     if (key != NULL && !psk_is_policy(key))
         err = ks_apply_psk_delete(a, &(struct cmd_psk_delete){entry->peer});
-    else if (entry->kind == WITHDRAWN_BRANCH)
+    else if (kind == WITHDRAWN_BRANCH)
         err = branch_change_remove(a, entry);
     for (size_t i = 0; i < a->state->group_count && err != E_NO_MEMORY; i++) {
         struct ks_group *group = a->state->groups[i];
-        if (entry->kind == WITHDRAWN_ENDED ||
+        if (kind == WITHDRAWN_ENDED ||
             (entry->group_id != BAR_ALL_GROUPS && entry->group_id != group->record.id))
             continue;
-        if (entry->kind == WITHDRAWN_MEMBER || entry->kind == WITHDRAWN_CERTIFICATE)
+        if (kind == WITHDRAWN_MEMBER || kind == WITHDRAWN_CERTIFICATE)
             err = repeat_bar(a, group->record.id, entry);
         discard_keys(a, group);
     }
@@ -177,7 +180,7 @@ static err_t merge_withdrawals(struct ks_apply *a, const struct cmd_receipt_merg
     if (ledger_trust_check_crls(a))
         for (size_t i = 0; i < a->state->group_count; i++)
             discard_keys(a, a->state->groups[i]);
-    if (c->forgotten_version > ledger->merged_version) {
+    if (ledger_is_new_gap(ledger, c->forgotten_version)) {
         ledger->gap_version = c->forgotten_version;
         ledger->forgotten_version = MAX(ledger->forgotten_version, c->forgotten_version);
         for (size_t i = 0; i < a->state->group_count && err == E_OK; i++)

@@ -106,8 +106,8 @@ void ledger_trust_drop_earlier(struct ledger_record *ledger, const struct withdr
 void ledger_trust_accept_crls(struct ks_apply *a)
 {
     struct ledger_record *ledger = &a->state->ledger;
-    for (size_t i = ledger->withdrawal_count; i-- > 0;)
+    for (size_t i = 0; i < ledger->withdrawal_count; i++)
         if (is_missing_crl(a->state, &ledger->withdrawals[i]))
-            KS_ARRAY_REMOVE(ledger->withdrawals, ledger->withdrawal_count, i);
+            ledger->withdrawals[i].kind = WITHDRAWN_ENDED;
     ledger_trust_check_crls(a);
 }

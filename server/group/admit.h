@@ -15,7 +15,7 @@ struct group_peer {
     struct x509_seen certificate;
     enum peer_level level;
     struct member_protocol protocol;
-    uint64_t receipt_version; /* of its own receipt from a replaced cluster, or 0 */
+    uint64_t crl_version; /* ledger_record.crl_version if its receipt is from after that CRL */
 };
 
 /* The version of a group's keys that a peer was offered. */

@@ -55,7 +55,7 @@ struct ike_pull {
     uint32_t group_id;
     uint32_t generation; /* told in message 2 */
     uint32_t seq;
-    uint64_t receipt_version; /* as group_peer.receipt_version, from message 1 */
+    uint64_t crl_version; /* as group_peer.crl_version, from message 1 */
     uint64_t last_ms;
     struct ike_request request;
 };

@@ -48,7 +48,8 @@ static bool is_unrecorded(const struct ks_state *state, const struct receipt_bod
     const struct ks_group *group = ks_state_group_by_identity(state, &body->group);
     if (group != NULL && body->version > ledger_group_of(ledger, group->record.id).merged_version)
         return true;
-    return body->version > ledger->merged_version || count_lacking(ledger, body) != 0;
+    return body->version > ledger->merged_version || ledger_is_new_gap(ledger, body->forgotten_version) ||
+           count_lacking(ledger, body) != 0;
 }
 
 bool receipt_merge_is_needed(const struct ks_state *state, const struct receipt_body *body)
@@ -87,7 +88,7 @@ static void merge_withdrawals(struct core *core, const struct receipt_body *body
     identity_format(&body->member, member);
     if (lacking != 0)
         limited_event(core, RESTORE_WITHDRAWALS, lacking, member);
-    if (body->forgotten_version > ledger->merged_version)
+    if (ledger_is_new_gap(ledger, body->forgotten_version))
         limited_event(core, RESTORE_GAP, member);
     propose(core, (struct cmd_receipt_merged){.group_id = group != NULL ? group->record.id : 0,
                                               .version = body->version,

@@ -81,9 +81,24 @@ static bool lift_gap_bars(struct core *core, const struct group_peer *peer, uint
     return is_lifting;
 }
 
-/* own_version is that of the member's own merged receipt for this group, or 0. */
+/* What a member's own merged receipt for this group shows. */
+struct witness {
+    uint64_t version; /* 0: it has none */
+    bool is_after_gap, is_after_crl;
+};
+
+/* A higher version would not do: it may be from another restore, which knew nothing of that withdrawal. */
+static bool was_issued_after(const struct receipt_body *body, uint64_t withdrawal_version)
+{
+    struct withdrawal entry;
+    for (struct reader r = reader_over(body->withdrawals); withdrawal_next(&r, &entry);)
+        if (entry.version == withdrawal_version)
+            return true;
+    return body->forgotten_version >= withdrawal_version;
+}
+
 static bool must_wait(struct core *core, const struct group_peer *peer, const struct ks_group *group,
-                      uint64_t own_version)
+                      struct witness own)
 {
     const struct ledger_record *ledger = &core_state(core)->ledger;
     const struct ledger_group known = ledger_group_of(ledger, group->record.id);
@@ -91,10 +106,9 @@ static bool must_wait(struct core *core, const struct group_peer *peer, const st
         receipt_merge_first_contact(core, group->record.id);
         return true;
     }
-    if (ledger->gap_version != 0 && own_version >= ledger->gap_version &&
-        lift_gap_bars(core, peer, group->record.id))
+    if (ledger->gap_version != 0 && own.is_after_gap && lift_gap_bars(core, peer, group->record.id))
         return true;
-    if (own_version < ledger->restored_version && known.contact_ms != 0 &&
+    if (own.version < ledger->restored_version && known.contact_ms != 0 &&
         core_cluster_now(core) < known.contact_ms + WITNESS_WAIT_MS)
         return true;
     return timeline_has_request(group, REQUEST_RESET_NOW) &&
@@ -103,8 +117,9 @@ static bool must_wait(struct core *core, const struct group_peer *peer, const st
 
 /* Returns false if the receipt must be merged first. One that does not open counts as none. */
 static bool read_receipt(struct core *core, const struct group_peer *peer, const struct ks_group *group,
-                         struct bytes receipt, uint64_t *out_own_version)
+                         struct bytes receipt, struct witness *out)
 {
+    const struct ledger_record *ledger = &core_state(core)->ledger;
     struct receipt_body *body = malloc(sizeof(*body));
     if (body == NULL)
         return false;
@@ -115,7 +130,8 @@ static bool read_receipt(struct core *core, const struct group_peer *peer, const
     }
     if (is_valid && group != NULL && identity_equal(&body->group, &group->record.config.identity) &&
         identity_alike(&body->member, &peer->identity))
-        *out_own_version = body->version;
+        *out = (struct witness){body->version, was_issued_after(body, ledger->gap_version),
+                                was_issued_after(body, ledger->crl_version)};
     free(body);
     return true;
 }
@@ -132,16 +148,16 @@ enum receipt_verdict receipts_check(struct core *core, struct group_peer *peer, 
     if (state->level < RECEIPTS_LEVEL) /* An older backup is about to be raised to this level. */
         return is_moving ? RECEIPT_WAIT : RECEIPT_PROCEED;
     const struct ks_group *group = ks_state_requested_group(state, wanted);
-    uint64_t own_version = 0;
-    if (core->is_merging_receipt || (is_moving && !read_receipt(core, peer, group, receipt, &own_version)))
+    struct witness own = {};
+    if (core->is_merging_receipt || (is_moving && !read_receipt(core, peer, group, receipt, &own)))
         return RECEIPT_WAIT;
     if (group == NULL)
         return RECEIPT_PROCEED;
-    peer->receipt_version = own_version;
+    peer->crl_version = own.is_after_crl ? state->ledger.crl_version : 0;
     const struct ks_member *member = ks_group_member(group, &peer->identity);
     if (!is_moving && member != NULL && member->record.last_ms > state->ledger.restored_ms)
-        own_version = state->ledger.restored_version; /* It has been served before, so it need not wait. */
-    if (must_wait(core, peer, group, own_version))
+        own.version = state->ledger.restored_version; /* It has been served before, so it need not wait. */
+    if (must_wait(core, peer, group, own))
         return RECEIPT_WAIT;
     return is_moving ? RECEIPT_HANDOVER : RECEIPT_PROCEED;
 }

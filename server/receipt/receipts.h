@@ -16,7 +16,7 @@ enum receipt_verdict {
     RECEIPT_WAIT,     /* The request must wait for its retransmission. */
     RECEIPT_REQUEST,  /* The member has sent only the header, and must present the whole receipt. */
 };
-/* Call before admit_begin. The receipt is empty if the member has none. Sets peer->receipt_version. */
+/* Call before admit_begin. The receipt is empty if the member has none. Sets peer->crl_version. */
 enum receipt_verdict receipts_check(struct core *core, struct group_peer *peer, const struct identity *wanted,
                                     struct bytes receipt);
 

@@ -197,7 +197,7 @@ static void draw_ledger_record(struct draw *d, struct ledger_record *r)
                                              draw_u64(d), draw_u64(d), draw_u64(d), coin(d)};
     r->withdrawal_count = draw_below(d, coin(d) ? 4 : LEDGER_WITHDRAWAL_MAX + 1);
     for (struct withdrawal *entry = r->withdrawals; entry < r->withdrawals + r->withdrawal_count; entry++) {
-        *entry = (struct withdrawal){.kind = draw_below(d, WITHDRAWN_CRL + 1), .version = draw_u64(d)};
+        *entry = (struct withdrawal){.kind = draw_below(d, WITHDRAWN_REPLACED + 1), .version = draw_u64(d)};
         entry->group_id = coin(d) ? draw_u32(d) : BAR_ALL_GROUPS;
         entry->mark = coin(d) ? draw_u64(d) : 0;
         if (coin(d))

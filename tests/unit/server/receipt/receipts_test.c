@@ -7,6 +7,7 @@
 #include "cluster/state/ks_psk.h"
 #include "proto/crypto/crl_index.h"
 #include "proto/group/coverage.h"
+#include "server/receipt/receipt_body.h"
 #include "server/receipt/receipts.h"
 #include "server/succession/handover.h"
 #include "tests/lib/pki.h"
@@ -386,6 +387,48 @@ static void after_forgotten_withdrawals_only_a_recent_receipt_admits(void **stat
     assert_false(is_served(rig, 100, &no_receipt));
 }
 
+static void a_receipt_of_an_uninformed_restore_hides_no_gap(void **state)
+{
+    struct scene *s = *state;
+    struct scene first = {s->lost, new_cluster(CLUSTER_LEVEL)};
+    bar(s->lost, 3);
+    for (int n = 0; n < LEDGER_WITHDRAWAL_MAX; n++)
+        bar(s->lost, (uint8_t)(100 + n));
+    const struct receipt current = receipt_of(s->lost, 1);
+    restore(&first);
+    first.backup->state.cluster.cluster_id[0] ^= 2;
+    bar(first.backup, 99);
+    struct receipt uninformed;
+    const struct identity removed = site(first.backup, 3).identity;
+    assert_ok(receipt_body_seal(&uninformed, first.backup->core, rig_g1(first.backup), &removed));
+    rig_free(first.backup);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 3, &uninformed));
+    assert_false(is_served(rig, 99, &no_receipt));
+    assert_true(is_served(rig, 1, &current));
+    assert_false(is_served(rig, 3, &uninformed));
+}
+
+static void a_new_key_at_its_address_does_not_readmit_a_router_with_a_shared_key(void **state)
+{
+    struct scene *s = *state;
+    struct rig *lost = s->lost;
+    const struct group_peer peer = site(lost, 3);
+    bar(lost, 3);
+    apply(lost, (struct command){
+                    .type = CMD_PEER_BARRED,
+                    .u.peer_barred = {{rig_g1(lost)->record.id, peer.identity, "test"}, .lifts = true}});
+    lost->psks[0].peer = (struct prefix){peer.endpoint.addr, 32};
+    rig_reload(lost);
+    struct rig_member *m = malloc(sizeof(*m));
+    member_register(lost, m, 14, 3);
+    member_close(m);
+    free(m);
+    const struct receipt current = receipt_of(lost, 3);
+    struct rig *rig = restore(s);
+    assert_false(is_served(rig, 3, &current));
+}
+
 /* ---- Certificates that have never registered. That of site n has the mark n. ---- */
 
 static struct pki_cert company, partner;
@@ -556,6 +599,8 @@ int main(void)
         TEST(a_receipt_with_any_bit_changed_counts_as_none),
         TEST(the_handover_starts_again_when_the_first_current_agent_arrives),
         TEST(after_forgotten_withdrawals_only_a_recent_receipt_admits),
+        TEST(a_receipt_of_an_uninformed_restore_hides_no_gap),
+        TEST(a_new_key_at_its_address_does_not_readmit_a_router_with_a_shared_key),
         ANCHOR_TEST(with_an_outdated_crl_only_a_recent_receipt_admits_a_certificate),
         ANCHOR_TEST(a_crl_that_is_loaded_before_the_first_receipt_costs_nothing),
         ANCHOR_TEST(only_readmit_accepts_an_outdated_crl),
