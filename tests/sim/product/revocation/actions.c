@@ -258,6 +258,9 @@ bool action_put_branch_key(struct world *w, struct target t, struct change *chan
     for (int group = 0; group < GROUPS; group++)
         if ((groups >> group & 1) == 0) /* The address loses its access to the other groups. */
             harm_withdrawal(w, group);
+    const enum branch_kind kind = w->model.branches[t.site].kind;
+    if (kind != NO_BRANCH && kind != BY_PSK) /* Its previous type of credential loses access. */
+        mark_withdrawal(w, change);
     change->rows[change->row_count++] = (struct branch_row){t.site, {BY_PSK, groups}, action_new_secret(w)};
     change_branches(w, change, false);
     install_router(w, change, t, OWN_KEY, change->rows->secret);
