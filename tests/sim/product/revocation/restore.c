@@ -59,11 +59,11 @@ static void disturb_routers(struct world *w)
         struct party *p = w->parties[i];
         if (w->sim->plant == PLANT_NO_RECEIPT || w->sim->plant == PLANT_NO_TERMS)
             p->host.agent.learned.receipt = p->host.receipt = (struct receipt){};
-        if (!party_is_in_service(p) || !party_is_online(p))
+        if (p->standing != AUTHORIZED || !party_is_online(p))
             continue;
         if (late_ms[p->credential.site] != 0)
             party_go_offline(p, late_ms[p->credential.site]);
-        if (draw(w, 4) == 0)
+        if (party_is_in_service(p) && draw(w, 4) == 0)
             party_restart(p);
     }
 }
