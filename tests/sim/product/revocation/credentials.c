@@ -4,12 +4,6 @@
 
 /* ---- second credentials, in all runs ---- */
 
-static bool has_single_address_key(const struct party *p)
-{
-    const struct credential *c = &p->credential;
-    return c->secret != 0 && (c->key_item == OWN_KEY || c->key_item < ITEM_NARROW_KEY);
-}
-
 void credentials_registered(const struct party *p)
 {
     const struct world *w = p->world;
@@ -17,9 +11,9 @@ void credentials_registered(const struct party *p)
         return;
     for (int i = 0; i < w->party_count; i++) {
         struct party *key = w->parties[i];
-        if (has_single_address_key(key) && key->standing == AUTHORIZED && key->registrations > 0 &&
-            key->group == p->group && addr_equal(&key->host.config.local.addr, &p->host.config.local.addr) &&
-            key->second_since_ms == 0)
+        if (credential_is_single_address_key(&key->credential) && key->standing == AUTHORIZED &&
+            key->registrations > 0 && key->group == p->group &&
+            addr_equal(&key->host.config.local.addr, &p->host.config.local.addr) && key->second_since_ms == 0)
             key->second_since_ms = w->sim->now_ms;
     }
 }

@@ -75,6 +75,11 @@ static inline bool credential_is_for_pool(const struct credential *credential)
     return credential->secret != 0 && credential->presented >= SITES;
 }
 
+static inline bool credential_is_single_address_key(const struct credential *c)
+{
+    return c->secret != 0 && (c->key_item == OWN_KEY || c->key_item < ITEM_NARROW_KEY);
+}
+
 /* A stricter standing is lower. */
 enum standing {
     WITHDRAWN,

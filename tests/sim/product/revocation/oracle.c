@@ -150,7 +150,7 @@ void oracle_reset(struct world *w, int group)
     }
 }
 
-/* The operator changes a supplied secret on the servers first, and each router's later. Certificates that expire
+/* The operator changes a shared secret on the servers first, and each router's later. Certificates that expire
  * at most members together suggest a wrong clock. In both cases, only the next KEK renewal starts the deadline. */
 static bool may_keep_keys(const struct party *p)
 {
@@ -169,7 +169,7 @@ static bool may_keep_keys(const struct party *p)
     }
     if (p->credential.secret == 0)
         return expired > 1 && expired > valid;
-    return with_old_key > 0 &&
+    return with_old_key > 0 && !credential_is_single_address_key(&p->credential) &&
            (!w->model.enrolled[p->credential.site] || credential_is_for_pool(&p->credential));
 }
 
