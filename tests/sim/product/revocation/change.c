@@ -522,7 +522,9 @@ size_t change_submit(struct world *w, struct change *changes, size_t count)
         if (changes[i].call.server == NULL)
             changes[i].call.server = some_server(w);
         changes[i].call.query = query_of(w, &changes[i]);
-        changes[i].must_succeed &= w->uncertain_sites == 0; /* A receipt may have removed the subject. */
+        /* A receipt may have removed the subject. */
+        changes[i].must_succeed &=
+            w->uncertain_sites == 0 && !w->cas[0].may_be_removed && !w->cas[1].may_be_removed;
         rest_start(&changes[i].call);
     }
     SIM_UNTIL(w->sim, changes->call.done && last->call.done);

@@ -33,6 +33,13 @@ bool action_load_crl(struct world *w, struct target t, struct change *change)
     return action_set_anchor(w, change, t.party->credential.ca, true);
 }
 
+bool action_load_lost_crl(struct world *w, struct target, struct change *change)
+{
+    const int ca = !limits_lacks_crl(w, 0);
+    change->must_succeed = true;
+    return limits_lacks_crl(w, ca) && action_set_anchor(w, change, ca, true);
+}
+
 bool action_load_old_crl(struct world *w, struct target t, struct change *change)
 {
     if (!party_has_trusted_certificate(t.party) || w->revoked[t.party->credential.ca] == 0)

@@ -1,5 +1,7 @@
 /* oracle.c - checks the promise: "Within the stated deadline after a party loses authorization, it holds no key that
  * an authorized gm-agent sends with or accepts. No command brings it back as a side effect." */
+#include <sys/param.h>
+
 #include "tests/sim/product/revocation/world.h"
 
 enum {
@@ -38,7 +40,7 @@ static enum standing standing_in(const struct party *p, struct model model)
     enum standing standing = model_standing(&model, &p->credential, p->group, p->world->sim->now_ms);
     if (p->evicted_with_other && standing == AUTHORIZED)
         standing = UNSPECIFIED;
-    return p->key_deleted ? WITHDRAWN : receipts_standing(p, &model, standing);
+    return p->key_deleted ? WITHDRAWN : MIN(receipts_standing(p, &model, standing), limits_standing(p));
 }
 
 static enum standing standing_of(const struct party *p)

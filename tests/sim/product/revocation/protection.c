@@ -89,15 +89,21 @@ bool action_set_mode(struct world *w, struct target t, struct change *change)
 
 static void apply_accept(struct world *w, const struct change *change)
 {
-    w->groups[change->group].unconfirmed = w->groups[change->group].left_encrypt = EXPECT_NO;
+    w->groups[change->group].left_encrypt = EXPECT_NO;
+    limits_accepted(w, change->group, json_is_true(json_object_get(change->call.request, "readmit")));
 }
 
 bool action_accept(struct world *w, struct target t, struct change *change)
 {
     change->group = t.group;
     change->apply = apply_accept;
-    change_request(change, "POST", NULL, "/v1/groups/%s/accept", group_name(t.group));
-    return w->groups[t.group].unconfirmed != EXPECT_NO || w->groups[t.group].left_encrypt != EXPECT_NO;
+    const bool readmit = draw(w, 2) == 0;
+    change->readmit =
+        readmit && w->gap != EXPECT_NO; /* It does not undo a withdrawal that a receipt lists. */
+    change_request(change, "POST", json_pack("{s:b}", "readmit", readmit), "/v1/groups/%s/accept",
+                   group_name(t.group));
+    return limits_crl_outdated(w) != EXPECT_NO || w->groups[t.group].unconfirmed != EXPECT_NO ||
+           w->groups[t.group].left_encrypt != EXPECT_NO;
 }
 
 /* ---- checks ---- */

@@ -26,8 +26,8 @@ void receipts_look(struct world *w)
             p->informed_ms = MAX(p->informed_ms, now_ms - reported_ms);
         if (p->contact_ms <= p->registered_ms && now_ms >= p->registered_ms + RECEIPT_MS)
             p->informed_ms = MAX(p->informed_ms, p->registered_ms);
-        if (w->groups[p->group].unconfirmed == EXPECT_YES && w->pending == 0 && p->host.running &&
-            p->offline_until_ms <= now_ms + LOOK_MS)
+        if (w->groups[p->group].unconfirmed == EXPECT_YES && w->gap != EXPECT_YES && w->pending == 0 &&
+            p->host.running && p->offline_until_ms <= now_ms + LOOK_MS)
             w->groups[p->group].unconfirmed = EXPECT_EITHER;
         if (now_ms < p->unaware_until_ms)
             p->reachable_ms = MAX(p->reachable_ms, now_ms);
@@ -46,6 +46,7 @@ static bool is_excluded(const struct model *model, int group, unsigned identitie
 
 void receipts_note_change(struct world *w, const struct model *before)
 {
+    limits_note_change(w, before);
     for (int g = 0; g < GROUPS; g++) {
         struct group_watch *group = &w->groups[g];
         if (before->policy.items[ITEM_NUMBER + g] != w->model.policy.items[ITEM_NUMBER + g]) {
@@ -121,6 +122,7 @@ void receipts_restored(struct world *w, const struct model *before, uint64_t tak
         w->uncertain_sites |= (unsigned)(w->withdrawn_ms[site] >= taken_ms) << site;
     w->restored_ms = taken_ms;
     w->lost_withdrawals = w->uncertain_sites != 0;
+    limits_restored(w, before);
     for (int i = 0; i < w->party_count; i++) {
         struct party *p = w->parties[i];
         p->witnesses = witnesses_of(p);
@@ -167,7 +169,8 @@ void receipts_registered(struct party *witness)
     if (!witness->predates_restore || !run_has_primary(w))
         return;
     witness->predates_restore = false;
-    if (witness->standing == AUTHORIZED &&
+    limits_merge(witness);
+    if (witness->standing == AUTHORIZED && w->gap == EXPECT_NO &&
         witness->informed_ms > MAX(w->restored_ms, w->groups[witness->group].numbered_ms))
         w->groups[witness->group].unconfirmed = EXPECT_NO;
     protection_merge(witness);
@@ -189,6 +192,7 @@ void receipts_note_request(struct world *w, const struct change *change)
 {
     char text[NAME_TEXT_MAX];
     unsigned named = 0;
+    limits_note_request(w, change);
     for (int identity = 0; identity < IDENTITIES && !change->is_removal; identity++)
         if (strstr(change->call.path, identity_text(identity, text)) != NULL ||
             mentions(change->call.request, text))

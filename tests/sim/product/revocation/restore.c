@@ -94,7 +94,7 @@ void restore_cluster(struct world *w, bool recovers)
 
 static bool change_after_backup(struct world *w, struct target t)
 {
-    switch (draw(w, 12)) {
+    switch (draw(w, 14)) {
     case 0:
         return scenario_install_certificate(w, t);
     case 1:
@@ -111,6 +111,10 @@ static bool change_after_backup(struct world *w, struct target t)
         return ACT(w, edit_acl, t);
     case 8:
         return ACT(w, remove_branch, t) || ACT(w, remove_member, t);
+    case 9:
+        return ACT(w, load_crl, t);
+    case 10:
+        return ACT(w, remove_anchor, t);
     default:
         return ACT(w, withdraw, t);
     }
@@ -135,6 +139,8 @@ static bool return_to_older_state(struct world *w, struct target t, bool recover
         ACT(w, accept, t);
     else if (next < 6)
         ACT(w, withdraw, party_target(w->parties[w->party_count - 1]));
+    if (draw(w, 2) == 0 && ACT(w, load_lost_crl, t))
+        ACT(w, load_lost_crl, t); /* of the other CA */
     return true;
 }
 
@@ -146,4 +152,17 @@ bool scenario_restore(struct world *w, struct target t)
 bool scenario_recover(struct world *w, struct target t)
 {
     return return_to_older_state(w, t, true);
+}
+
+bool scenario_restore_after_many(struct world *w, struct target t)
+{
+    if (w->backup == NULL && ACT(w, backup, t))
+        change_after_backup(w, t);
+    if (!scenario_retire_many(w, t))
+        return false;
+    run_for(w, draw(w, 2) * health_recovery_ms(w->sim));
+    return_to_older_state(w, t, draw(w, 2) == 0);
+    if (draw(w, 2) == 0)
+        ACT(w, accept, t);
+    return true;
 }

@@ -445,5 +445,6 @@ bool scenario_retire_many(struct world *w, struct target t)
         change_request(&change, "DELETE", NULL, "/v1/branches/shop%d.example.net", i);
         change_submit(w, &change, 1);
     }
+    w->many_removed_ms = w->sim->now_ms;
     return ACT(w, remove_member, t);
 }

@@ -134,6 +134,7 @@ void status_look(struct world *w)
         facts.serving |= (unsigned)(i != w->isolated_server && s->up && !s->dying && s->ready) << i;
     }
     facts.sound = facts.serving == (1U << w->sim->server_count) - 1 && !w->servers_expired;
+    facts.sound &= limits_crl_outdated(w) == EXPECT_NO;
     facts.sound &=
         any_certificate(w, expires_soon) == EXPECT_NO && any_certificate(w, lacks_crl) == EXPECT_NO;
     for (unsigned i = 0; i < w->sim->server_count; i++)
@@ -206,6 +207,8 @@ void status_check_groups(struct world *w)
 {
     for (int g = 0; g < GROUPS; g++) {
         check_cause(w, "restore-unconfirmed", group_name(g), w->groups[g].unconfirmed);
+        if (w->model.policy.items[ITEM_NUMBER + g] != 0)
+            check_cause(w, "restore-crl-outdated", group_name(g), limits_crl_outdated(w));
         check_cause(w, "encryption-off", group_name(g), w->groups[g].left_encrypt);
     }
 }

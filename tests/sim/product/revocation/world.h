@@ -144,7 +144,17 @@ struct group_watch {
     uint64_t raised_ms, lowered_ms; /* when its mode or ACL last became stronger, and weaker */
     enum expectation unconfirmed;   /* Health reports that it was restored, and has seen no receipt. */
     enum expectation left_encrypt;  /* Health reports that its mode was lowered. */
+    bool gap_lifted;                /* The operator has readmitted the routers that lack a recent receipt. */
     bool keeps_old_number;          /* The operator has not reconfigured its members yet. */
+};
+
+struct ca_watch {
+    uint64_t removed_ms, loaded_ms; /* when its anchor was last removed, and its CRLs last revoked more */
+    uint64_t loaded, lost; /* revocations that any cluster has had, and that the latest restore lost */
+    uint64_t accepted;     /* those that the operator no longer waits for */
+    unsigned witnesses;  /* parties, by bit, whose receipts show the removal, or else the lost revocations */
+    bool may_be_removed; /* by a receipt */
+    bool is_outdated;    /* A witness has shown the lost revocations. */
 };
 
 struct world {
@@ -166,7 +176,11 @@ struct world {
     unsigned uncertain_sites;     /* by bit: those for which a restore lost such a withdrawal */
     uint64_t restored_ms;         /* when the backup of the latest restore was taken; 0: there was none */
     bool lost_withdrawals;        /* The latest restore may have lost any. */
-    unsigned readiness_changes;   /* of all servers, at the last check */
+    struct ca_watch cas[CAS];
+    uint64_t many_removed_ms;   /* the end of more removals than a receipt lists; 0: there were none */
+    enum expectation gap;       /* A receipt has shown the restored cluster that it lacks some of them. */
+    unsigned gap_witnesses;     /* parties, by bit */
+    unsigned readiness_changes; /* of all servers, at the last check */
 
     /* What the operators know: */
     json_t *group_settings[GROUPS]; /* those that do not affect access */
@@ -279,6 +293,16 @@ void receipts_note_request(struct world *world, const struct change *change); /*
 void receipts_restored(struct world *world, const struct model *before, uint64_t taken_ms);
 void receipts_registered(struct party *party);
 enum standing receipts_standing(const struct party *party, const struct model *model, enum standing by_model);
+
+/* ---- receipt_limits.c ---- */
+void limits_note_change(struct world *world, const struct model *before);
+void limits_note_request(struct world *world, const struct change *change);
+void limits_restored(struct world *world, const struct model *before);
+void limits_merge(const struct party *witness);
+void limits_accepted(struct world *world, int group, bool readmit);
+bool limits_lacks_crl(const struct world *world, int ca);        /* It may, after a restore. */
+enum expectation limits_crl_outdated(const struct world *world); /* Health reports that. */
+enum standing limits_standing(const struct party *party);
 
 /* ---- protection.c ---- */
 json_t *protection_mode_json(uint64_t mode);
