@@ -166,3 +166,22 @@ bool scenario_restore_after_many(struct world *w, struct target t)
         ACT(w, accept, t);
     return true;
 }
+
+/* A certificate loses its trust before any server has seen it, so no receipt can name its router. */
+bool scenario_restore_lost_trust(struct world *w, struct target t)
+{
+    if (!ACT(w, backup, t) || !install_certificate(w, t, 0))
+        return false;
+    struct party *p = w->parties[w->party_count - 1];
+    p->unused = true;
+    party_stop(p);
+    action_run(w, "lose_trust", draw(w, 3) == 0 ? action_remove_anchor : action_load_crl, party_target(p));
+    run_for(w, health_recovery_ms(w->sim));
+    p->unused = false;
+    return_to_older_state(w, t, draw(w, 2) == 0);
+    scenario_silent_member(w, run_target(w));
+    status_check_groups(w);
+    if (draw(w, 2) == 0)
+        ACT(w, accept, t);
+    return true;
+}

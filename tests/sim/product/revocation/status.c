@@ -54,6 +54,8 @@ static enum router_role role_of(const struct party *p)
     if (p->standing != AUTHORIZED || p->was_withdrawn || !party_has_group_number(p) ||
         (!p->host.running && !p->closed))
         return ROUTER_UNDECIDED;
+    if (p->world->gap != EXPECT_NO && p->predates_restore) /* It is barred until it presents its receipt. */
+        return ROUTER_UNDECIDED;
     if (p->protection.mode != MODE_ENCRYPT ||
         p->world->model.policy.items[ITEM_MODE + p->group] != MODE_ENCRYPT)
         return ROUTER_UNDECIDED;
