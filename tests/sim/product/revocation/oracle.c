@@ -240,7 +240,10 @@ void oracle_restored(struct world *w, const struct model *before)
         struct party *p = w->parties[i];
         p->reachable_ms = w->sim->now_ms;
         p->orphaned = false; /* The backup may not know the keys of a deleted group. */
-        if (p->standing < UNSPECIFIED && p->deadline_ms > w->sim->now_ms)
+        /* Without any receipt, the cluster learns only now that a holder's certificate has expired. */
+        const bool is_news = p->standing == REPLACED && p->credential.secret == 0 && p->witnesses == 0 &&
+                             w->restored_ms != 0 && p->lost_ms >= w->restored_ms;
+        if (p->standing < UNSPECIFIED && (p->deadline_ms > w->sim->now_ms || is_news))
             p->deadline_ms = next_deadline(w, p->group);
     }
 }

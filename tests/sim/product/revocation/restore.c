@@ -180,6 +180,7 @@ bool scenario_restore_lost_trust(struct world *w, struct target t)
     p->unused = false;
     return_to_older_state(w, t, draw(w, 2) == 0);
     scenario_silent_member(w, run_target(w));
+    run_until_ready(w);
     status_check_groups(w);
     if (draw(w, 2) == 0)
         ACT(w, accept, t);
