@@ -20,6 +20,7 @@ void status_history_lost(struct world *w, unsigned known_parties)
     health_begin_again();
     for (int i = 0; i < w->party_count; i++) {
         w->parties[i]->known = (known_parties >> i & 1) != 0;
+        w->parties[i]->has_registered &= w->parties[i]->known;
         w->parties[i]->second_since_ms = 0;
     }
 }
