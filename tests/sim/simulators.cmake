@@ -119,6 +119,7 @@ sim_scenarios(revocation 7 cut_after_deletion cut_after_registration new_cluster
 sim_scenarios(revocation 1 retire_many)
 # No operation weakens protection as a side effect.
 sim_scenarios(revocation 7 recover reverse_withdrawal replace_key expiry)
+sim_scenarios(revocation 3 restore_lost_trust restore_after_many)
 foreach(plant no-receipt no-terms)
     sim_test(sim_product_finds_${plant} sim_fast --revocation --plant ${plant} --only restore)
 endforeach()
