@@ -82,7 +82,9 @@ static enum expectation lacks_crl(const struct party *p)
     const uint64_t *items = w->model.policy.items;
     if (!pki_lacks_crl(c, items[ITEM_CRL + c->ca]) || (!w->pki.complete && w->model.once_revoked == 0))
         return EXPECT_NO;
-    bool uses_crls = w->pki.complete || items[ITEM_CRL] != 0 || items[ITEM_CRL + 1] != 0;
+    bool uses_crls = w->pki.complete;
+    for (int ca = 0; ca < CAS; ca++)
+        uses_crls |= items[ITEM_CRL + ca] != 0 && !w->cas[ca].may_be_removed;
     return uses_crls && pki_lacks_crl(c, w->revoked[c->ca]) ? EXPECT_YES : EXPECT_EITHER;
 }
 
