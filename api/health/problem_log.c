@@ -326,8 +326,12 @@ void problem_log_add(struct problem_log *log, const struct health *health, const
     /* Without a quorum there is no primary, and a server knows nothing current except that. */
     const bool is_own = !log->has_quorum && cause == CAUSE_NO_QUORUM && subject->is_self;
     uint64_t key;
-    if (!log->has_quorum && !is_own)
+    if (!log->has_quorum && !is_own) {
+        struct problem *shown = find(log, group, subject, cause, &key);
+        if (shown != NULL)
+            shown->seen_ms = log->now_ms; /* Status still shows it, so it has not cleared. */
         return;
+    }
     if (cause == CAUSE_NONE || health_causes[cause].scope >= SCOPE_REGISTRATION)
         add_member(log, group, subject, verdict);
     if (!health_needs_attention(health_causes[cause].state, cause))
