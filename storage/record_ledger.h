@@ -14,7 +14,7 @@ enum withdrawal_kind {
     WITHDRAWN_ENDED = 0,       /* The router has been readmitted. */
     WITHDRAWN_BRANCH = 1,      /* It was removed from all groups. */
     WITHDRAWN_MEMBER = 2,      /* It was barred from one group, or lost its authorization there. */
-    WITHDRAWN_KEY = 3,         /* The pre-shared key for 'peer' was deleted or replaced. */
+    WITHDRAWN_KEY = 3,         /* The pre-shared key for 'peer' was deleted or replaced. See 'identity'. */
     WITHDRAWN_CERTIFICATE = 4, /* The certificate with 'mark' is no longer accepted. */
     WITHDRAWN_GROUP_KEYS = 5,  /* The group was reset to exclude holders that it cannot name. */
     WITHDRAWN_ANCHOR = 6,      /* The CA whose ID is 'mark' is no longer a trust anchor. */
@@ -28,7 +28,7 @@ struct withdrawal {
     uint64_t version;
     uint64_t mark;            /* of its certificate; 0: none */
     struct prefix peer;       /* of its pre-shared key; family 0: none */
-    struct identity identity; /* may be empty */
+    struct identity identity; /* may be empty; that of a key is set if one address has a new key of its own */
 };
 void withdrawal_encode(struct writer *w, const struct withdrawal *entry);
 /* Reads the next one of a list. Returns false at its end, or after an error. */

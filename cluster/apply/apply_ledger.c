@@ -91,6 +91,10 @@ static err_t repeat(struct ks_apply *a, const struct withdrawal *entry)
         err = ks_apply_psk_delete(a, &(struct cmd_psk_delete){entry->peer});
     else if (kind == WITHDRAWN_BRANCH)
         err = branch_change_remove(a, entry);
+    key = kind == WITHDRAWN_KEY && entry->identity.len != 0 ? ks_psk_for_peer(a->state, &entry->peer.addr)
+                                                            : NULL;
+    if (key != NULL && key->peer.bits < entry->peer.bits)
+        kind = WITHDRAWN_MEMBER; /* The address must not fall back to a shared key. */
     for (size_t i = 0; i < a->state->group_count && err != E_NO_MEMORY; i++) {
         struct ks_group *group = a->state->groups[i];
         if (kind == WITHDRAWN_ENDED ||

@@ -4,6 +4,7 @@
  * receipts. The other is the backup. Site n has the address 10.1.14.n, and the key of that /24. */
 #include "cluster/access/bars.h"
 #include "cluster/apply/ks_restore.h"
+#include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
 #include "proto/crypto/crl_index.h"
 #include "proto/group/coverage.h"
@@ -429,6 +430,54 @@ static void a_new_key_at_its_address_does_not_readmit_a_router_with_a_shared_key
     assert_false(is_served(rig, 3, &current));
 }
 
+static void an_address_whose_key_was_replaced_does_not_fall_back_to_a_shared_key(void **state)
+{
+    struct scene *s = *state;
+    for (int i = 0; i < 2; i++) {
+        struct rig *rig = i == 0 ? s->backup : s->lost;
+        rig->psks[0].peer = (struct prefix){site(rig, 3).endpoint.addr, 32};
+        rig_reload(rig);
+    }
+    rig_pass(s->lost, 1000);
+    assert_ok(secret_set(&s->lost->psks[0].secret, bytes_of_text("another long random secret")));
+    rig_reload(s->lost);
+    const struct receipt current = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 1, &current));
+    assert_false(is_served(rig, 3, &no_receipt));
+}
+
+static void put_branch(struct rig *rig, uint8_t n, uint32_t group_id)
+{
+    uint8_t buffer[BRANCH_EDIT_MAX];
+    struct writer w = writer_over(buffer, sizeof(buffer));
+    const struct identity identity = site(rig, n).identity;
+    struct branch_edit edit = {};
+    if (!ks_branch_find(&rig->state, &identity, &edit.branch))
+        edit.branch =
+            (struct branch_record){.identity = identity, .credential = BRANCH_PSK, .group_count = 1};
+    edit.branch.groups[0] = group_id;
+    branch_edit_encode(&w, &edit);
+    apply(rig, (struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)});
+}
+
+static void a_branch_that_holds_no_keys_stays_out_of_a_group_that_it_lost(void **state)
+{
+    struct scene *s = *state;
+    struct group_config other = rig_g1(s->lost)->record.config;
+    strcpy(other.name, "G2");
+    other.identity = identity_from_number(4444);
+    put_branch(s->backup, 9, rig_g1(s->backup)->record.id);
+    put_branch(s->lost, 9, rig_g1(s->lost)->record.id);
+    apply_directly(s->lost, (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &other});
+    put_branch(s->lost, 9, ks_state_group_by_name(&s->lost->state, "G2")->record.id);
+    const struct receipt current = receipt_of(s->lost, 1);
+    struct rig *rig = restore(s);
+    assert_true(is_served(rig, 9, &no_receipt));
+    assert_true(is_served(rig, 1, &current));
+    assert_false(is_served(rig, 9, &no_receipt));
+}
+
 /* ---- Certificates that have never registered. That of site n has the mark n. ---- */
 
 static struct pki_cert company, partner;
@@ -601,6 +650,8 @@ int main(void)
         TEST(after_forgotten_withdrawals_only_a_recent_receipt_admits),
         TEST(a_receipt_of_an_uninformed_restore_hides_no_gap),
         TEST(a_new_key_at_its_address_does_not_readmit_a_router_with_a_shared_key),
+        TEST(an_address_whose_key_was_replaced_does_not_fall_back_to_a_shared_key),
+        TEST(a_branch_that_holds_no_keys_stays_out_of_a_group_that_it_lost),
         ANCHOR_TEST(with_an_outdated_crl_only_a_recent_receipt_admits_a_certificate),
         ANCHOR_TEST(a_crl_that_is_loaded_before_the_first_receipt_costs_nothing),
         ANCHOR_TEST(only_readmit_accepts_an_outdated_crl),
