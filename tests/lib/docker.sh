@@ -22,6 +22,14 @@ on() { # N COMMAND...
         "QUORATE_DIR=$dir/d$1/etc" "QUORATE_BIN_DIR=$dir/d$1/bin" "PATH=$dir/d$1/bin:$PATH" "${@:2}"
 }
 
+# Records the starts and stops of containers as they happen, because the daemon remembers only its last 256 events.
+docker_watch() { # N
+    on "$1" sh -c 'echo $$ > "$0"; exec "$@"' "$dir/events.pid" docker events --since "$(date +%s.%N)" -f event=start -f event=die \
+        --format '{{.Action}} {{index .Actor.Attributes "com.docker.compose.service"}}' > "$dir/events" &
+}
+# Ends the recording, and prints the events of the key servers.
+docker_restarts() { kill "$(< "$dir/events.pid")" && grep ' ks' "$dir/events" | paste -sd,; }
+
 docker_start() { # N
     mkdir "$dir/d$1"
     nsenter "--net=/run/netns/$(netlab_ns "ks$1")" unshare -m "${with_hosts[@]}" dockerd --data-root "$dir/d$1/data" \

@@ -54,11 +54,9 @@ rm "$dir/d1/etc/viewer.name" "$saved/.digest"
 sed -i /^QUORATE_BACKUP_KEEP/d "$dir/d1/etc/.env"
 printf 'services:\n' > "$dir/d1/etc/compose.override.yaml"
 printf '  ks%s: {environment: {UPDATED: "1"}}\n' 1 2 3 >> "$dir/d1/etc/compose.override.yaml"
-since=$(date +%s.%N)
+docker_watch 1
 require "guide: upgrade" guide 1 "Restart or upgrade"
-restarts=$(on 1 docker events --since "$since" --until "$(date +%s.%N)" -f event=start -f event=die \
-    --format '{{.Action}} {{index .Actor.Attributes "com.docker.compose.service"}}' | grep ' ks' | paste -sd,)
-check "the stopped server is updated first, and the others in turn" same_value "$restarts" "start ks3,die ks2,start ks2,die ks1,start ks1"
+check "the stopped server is updated first, and the others in turn" same_value "$(docker_restarts)" "start ks3,die ks2,start ks2,die ks1,start ks1"
 check "backups that were switched off stay off" not runs_timer 1
 check "the read-only token now lasts for years" api "${curl/v1\/health/v1/user}" ".name == \"$(cat "$dir/d1/etc/viewer.name")\""
 tokens() { ks 1 1 json token list | json_test "$1"; }

@@ -25,12 +25,10 @@ check "which works" run_on 1 "$etc/bin/quorate enrol 10.1.13.2"
 check "the old image is refused" rejects 1 "lacks jq" "up --image old"
 check "these refusals change nothing" same_value "$(deployment)" "$before"
 check "the ACL of servers without jq is compared" rejects 1 "differs from the ACL" "up --protect 172.16.0.0/12"
-since=$(date +%s.%N)
+docker_watch 1
 require "the upgrade from level 7 succeeds" quorate up --no-package --protect 10.0.0.0/8 --branch 10.1.13.2
 check "it finds the branch's unused token" printed 1 "This token replaces"
-restarts=$(on 1 docker events --since "$since" --until "$(date +%s.%N)" -f event=start -f event=die \
-    --format '{{.Action}} {{index .Actor.Attributes "com.docker.compose.service"}}' | grep ' ks' | paste -sd,)
-check "it restarts one server at a time" same_value "$restarts" "die ks3,start ks3,die ks2,start ks2,die ks1,start ks1"
+check "it restarts one server at a time" same_value "$(docker_restarts)" "die ks3,start ks3,die ks2,start ks2,die ks1,start ks1"
 check "the wrapper runs the new copy of the script" run_on 1 "cmp deploy/container/quorate $etc/bin/quorate && ksctl branch remove 10.1.13.2"
 check "up does not readmit that branch" quorate "up --no-package --branch 10.1.13.2 | grep 'was removed'"
 
