@@ -50,12 +50,14 @@ static void bind_key(struct ks_apply *a, struct psk_record *key)
     key->binding = (struct key_binding){.count = 1, .groups = {group_id}};
 }
 
-/* A router has one agent in a group, so its other key for that group is one of an address that it has left. */
-static void unlink_previous_address(struct ks_apply *a, const struct psk_record *key)
+/* A router normally has one agent in a group, so another key for that group is that of an address which it has
+ * left. The sibling has just been proved to be in use. */
+static void unlink_previous_address(struct ks_apply *a, const struct psk_record *key,
+                                    const struct psk_record *sibling)
 {
     const struct psk_record *other;
     for (size_t at = 0; (other = ks_psk_next_of_router(a->state, key->router_id, &at)) != NULL;) {
-        if (other == key || !key_binding_has(&other->binding, key->enrolment.group_id))
+        if (other == key || other == sibling || !key_binding_has(&other->binding, key->enrolment.group_id))
             continue;
         struct ks_psk *previous = ks_psk_find(a->state, &other->peer);
         previous->record.router_id = 0;
@@ -76,7 +78,7 @@ static void link_key(struct ks_apply *a, struct psk_record *key, const struct ad
         sibling->record.router_id = read_u64(&random) | 1;
     key->router_id = sibling->record.router_id;
     ks_write_psk(a, sibling);
-    unlink_previous_address(a, key);
+    unlink_previous_address(a, key, &sibling->record);
 }
 
 err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)

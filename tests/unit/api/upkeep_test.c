@@ -134,7 +134,7 @@ static void a_replaced_key_is_reported_with_the_event_that_ends_it(void **state)
     struct fixture *f = *state;
     struct member_record member = fixture_member(7, "10.1.13.2", 0x0a);
     member.proof = PROOF_PSK;
-    member.key = (struct key_ref){.known = true, .replaced = true, .bits = 32};
+    member.key = (struct key_ref){.known = true, .replaced = true, .bits = 24};
     struct writer w = writer_over(row, sizeof(row));
     member_record_encode(&w, &member);
     put(f, TABLE_MEMBER, member_row_key(7, &member.identity), &w);
