@@ -88,6 +88,7 @@ is_wrapper() { grep -qsxF -- "$WRAPPER_MARK" "$1"; }
 install_wrappers() {
     local name found
     install -D -m 0755 -t "$dir/bin" "${MODULES[@]/#/"$here"/}" "$here/quorate"
+    rm -f "$dir/bin/protect.sh" # installed by 0.7.0
     for name in ksctl ksd; do
         found=$(PATH=$bin_dir:$PATH command -v $name) || found=$bin_dir/$name
         if [ -e "$found" ] && ! is_wrapper "$found"; then

@@ -15,7 +15,7 @@ netlab_up 0 1
 docker_start 1
 require "a base image" docker_prebuilt_base 1
 quorate() { run_on 1 "deploy/container/quorate $*"; }
-has_level() { ks 1 "$1" json cluster status | json_test ".level == $2"; }
+has_level() { ks 1 "$1" json cluster status | json_test ".level | IN($2)"; }
 deployment() { on 1 docker ps -a --format '{{.ID}} {{.State}}' && on 1 docker images -q quorate/ksd && cat "$etc"/{.env,bin/*} | cksum; }
 
 require "0.7.0 starts" run_on 1 "$dir/old/deploy/container/quorate up --no-package --protect 10.0.0.0/8 && docker tag quorate/ksd old"
@@ -66,6 +66,6 @@ sed -i 's/^COMPOSE_PROFILES=.*/COMPOSE_PROFILES=ks1,ks2,ks3/' "$etc/.env"
 require "a single host is upgraded" quorate up --no-package --wait 0
 check "it says that the servers restart together" printed 1 "The cluster level is below 7"
 for n in 1 2; do check "ks$n is ready again" netlab_wait 60 ks 1 $n show readyz; done
-check "at level 7" has_level 1 7
+check "at level 7, or at 8 if ks3 has answered too" has_level 1 7,8
 check "destroy removes the copy of the script" quorate "destroy --yes && test ! -e $etc/bin"
 finish
