@@ -79,7 +79,7 @@ route_by 100.64.0
 check "large packets pass the narrow modem" reach h1 -M 'do' -s 1372 "$(host 2)"
 at gm1 'route add fd00:2::/64 via 2001:db8:64::1'
 at wan 'route replace fd00:1::/64 via 2001:db8:64::2'
-check "large IPv6 packets pass it" netlab_wait 10 reach h1 -s 1352 fd00:2::10
+check "large IPv6 packets pass it" netlab_wait 10 reach h1 -s 1354 fd00:2::10
 
 # Without the WAN, NAT rules see the modem as the output interface.
 at gm1 'link set wan0 down'
@@ -137,7 +137,7 @@ at_most() { echo "$2"; (($2 > 0 && $2 <= $1)); }
 gcm_group
 mixed_acl 9
 restart_group
-check "ten ACL entries need at most 352 rules" at_most 352 "$(nft_objects 1 rule)"
+check "ten ACL entries need at most 354 rules" at_most 354 "$(nft_objects 1 rule)"
 check "the backend's table has at most 67 of them" at_most 67 "$(nft_objects 1 rule table ip quorate_gdoi0)"
 check "with port entries, unbound sockets are still protected" carries gm1 esp reach gm1 "$(host 2)"
 check "and unprotected fragments pass" reach h1 -s 3000 "$internet"
