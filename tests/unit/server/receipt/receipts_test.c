@@ -495,7 +495,7 @@ static void trust(struct rig *rig, const struct pki_cert *ca, uint8_t revoked_co
     set.u.anchor_set.anchor = (struct anchor_record){
         .cert = {ca->der, ca->len}, .crl = {index.data, index.len}, .crl_digest = {revoked_count}};
     set.u.anchor_set.anchor.facts.ca_id = x509_ca_id_of((struct bytes){ca->der, ca->len});
-    strcpy(set.u.anchor_set.anchor.name, ca == &company ? "company" : "partner");
+    snprintf(set.u.anchor_set.anchor.name, ANCHOR_NAME_MAX, "%s", ca == &company ? "company" : "partner");
     apply_directly(rig, set);
     crl_index_close(&index);
     rig_pass(rig, 2000);
