@@ -514,6 +514,13 @@ static int setup_with_anchors(void **state)
     return 0;
 }
 
+static int teardown_with_anchors(void **state)
+{
+    pki_close(&company);
+    pki_close(&partner);
+    return teardown(state);
+}
+
 static bool is_certificate_served(struct rig *rig, uint8_t n, const struct receipt *receipt)
 {
     struct group_peer peer = site(rig, n);
@@ -630,7 +637,7 @@ static void the_union_encrypts_exactly_what_either_acl_does(void **)
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-#define ANCHOR_TEST(name) cmocka_unit_test_setup_teardown(name, setup_with_anchors, teardown)
+#define ANCHOR_TEST(name) cmocka_unit_test_setup_teardown(name, setup_with_anchors, teardown_with_anchors)
 
 int main(void)
 {
