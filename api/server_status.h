@@ -50,6 +50,8 @@ struct api_disk {
 };
 
 /* The status of this server. */
+enum { API_REPLAY_ABSENCE_MAX = 128 };
+
 struct api_health {
     bool live;              /* The event loop ran within the last few seconds. */
     bool credentials_stale; /* It has lacked a quorum for too long to rule out a revocation. */
@@ -81,6 +83,7 @@ struct api_health {
         uint32_t id;
         bool has_third_party; /* A third-party router is a member. */
         uint64_t minority_ms; /* as above */
+        char replay_absence[API_REPLAY_ABSENCE_MAX]; /* why it has no anti-replay, or empty */
     } groups[GROUP_MAX];
     size_t group_count;
     bool state_in_doubt;    /* It has no quorum, and its store may lack the latest keys, as after a reboot. */

@@ -1,6 +1,7 @@
 /* group_check.c - the rules that involve several settings of a group. They apply to parsed groups and to the
  * result of merging two edits. */
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "base/text/text_append.h"
@@ -95,6 +96,22 @@ const char *group_sharing_conflict(const struct group_config *c)
     if (c->replay_window_ms != 0)
         return "cannot be combined with replay, because the pseudotime is not synchronized outside the "
                "cluster";
+    return NULL;
+}
+
+bool group_sets_replay(const struct group_config *c)
+{
+    return c->replay_attribute != 0 || c->replay_window_ms != 0;
+}
+
+const char *group_default_replay_conflict(const struct group_config *c)
+{
+    static const struct gdoi_dialect standard;
+    if (c->sid_bits != 0)
+        return "it uses AES-GCM";
+    if (c->profile == GROUP_PROFILE_ROUTERS || c->legacy ||
+        memcmp(&c->dialect, &standard, sizeof(standard)) != 0)
+        return "it has settings for third-party routers";
     return NULL;
 }
 

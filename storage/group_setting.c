@@ -117,6 +117,12 @@ void setting_copy(const struct group_setting *s, struct group_config *to, const 
     memcpy((char *)to + s->offset, field_of(s, from), s->size);
 }
 
+bool setting_opts_out(const struct group_setting *s, const struct group_config *config)
+{
+    return s->offset == offsetof(struct group_config, replay_window_ms) && config->replay_window_ms == 0 &&
+           group_sets_replay(config);
+}
+
 bool setting_equal(const struct group_setting *s, const struct group_config *a, const struct group_config *b)
 {
     if (s->type == SETTING_NAME)
@@ -125,7 +131,7 @@ bool setting_equal(const struct group_setting *s, const struct group_config *a, 
         return identity_equal(field_of(s, a), field_of(s, b));
     if (s->type == SETTING_ADDRESS)
         return addr_equal(field_of(s, a), field_of(s, b));
-    return setting_get(s, a) == setting_get(s, b);
+    return setting_get(s, a) == setting_get(s, b) && setting_opts_out(s, a) == setting_opts_out(s, b);
 }
 
 bool settings_equal(const struct group_config *a, const struct group_config *b, unsigned flags)
@@ -140,6 +146,8 @@ const char *setting_format(const struct group_setting *s, const struct group_con
                            char out[SETTING_TEXT_MAX])
 {
     uint64_t value = setting_get(s, config);
+    if (setting_opts_out(s, config))
+        return "off";
     switch (s->type) {
     case SETTING_NAME:
         return field_of(s, config);
@@ -163,6 +171,8 @@ uint32_t setting_level(const struct group_setting *s, const struct group_config 
     uint32_t level = find_choice(s->set, value)->level;
     if (s->offset == offsetof(struct group_config, replay_window_ms) && value != 0 && config->sid_bits == 0)
         return SETTING_TAGGED_LEVEL; /* Older servers accept the window only with AES-GCM. */
+    if (setting_opts_out(s, config))
+        return DEFAULT_REPLAY_LEVEL;
     if (s->tag != 0 && value == 0)
         return 1;
     if (s->offset == offsetof(struct group_config, reserve_s))

@@ -66,6 +66,8 @@ void setting_copy(const struct group_setting *s, struct group_config *to, const 
 bool setting_equal(const struct group_setting *s, const struct group_config *a, const struct group_config *b);
 const char *setting_format(const struct group_setting *s, const struct group_config *config,
                            char out[SETTING_TEXT_MAX]);
+/* True for a replay.window_ms of 0 in a replay section. Without the section, the same value selects the default. */
+bool setting_opts_out(const struct group_setting *s, const struct group_config *config);
 /* The cluster level that the setting's value requires. */
 uint32_t setting_level(const struct group_setting *s, const struct group_config *config);
 /* Compares the settings that have all of these flags. */
@@ -82,6 +84,11 @@ bool group_check(const struct group_config *c, enum sign_alg signing, char why[S
 const char *group_signing_conflict(const struct group_config *c, enum sign_alg signing); /* NULL: none */
 /* Why the group cannot share keys with upstream servers or peers, or NULL. */
 const char *group_sharing_conflict(const struct group_config *c);
+
+/* True if the group has a replay section, which may turn anti-replay off. */
+bool group_sets_replay(const struct group_config *c);
+/* Why these settings exclude the default anti-replay, or NULL. */
+const char *group_default_replay_conflict(const struct group_config *c);
 
 /* IOS scales its reaction to a removal with the TEK lifetime, and older releases accept no lifetime above a day. */
 enum { ROUTERS_TEK_LIFETIME_S = 3600, ROUTERS_KEK_LIFETIME_S = 86400 };

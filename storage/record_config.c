@@ -186,7 +186,7 @@ static void codec_replay(struct codec *c, struct group_config *config)
 {
     codec_u32(c, &config->replay_window_ms);
     codec_u16(c, &config->replay_attribute);
-    codec_require(c, config->replay_window_ms != 0 && config->replay_window_ms <= REPLAY_WINDOW_MS_MAX);
+    codec_require(c, config->replay_window_ms <= REPLAY_WINDOW_MS_MAX);
     codec_require(c, config->replay_attribute >= SAT_ATTR_PRIVATE_MIN &&
                          config->replay_attribute <= SAT_ATTR_PRIVATE_MAX);
 }
@@ -211,7 +211,7 @@ static void codec_denies(struct codec *c, struct group_config *config)
 
 static unsigned sections_of(const struct group_config *config)
 {
-    return (config->replay_window_ms != 0 ? HAS_REPLAY : 0) |
+    return (group_sets_replay(config) ? HAS_REPLAY : 0) |
            (config->rekey_group.addr.family != 0 ? HAS_GROUP : 0) |
            (lists_level(config) > 1 ? HAS_ENTRIES : 0) | (next_tagged(config, 0) != NULL ? HAS_TAGS : 0);
 }

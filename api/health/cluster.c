@@ -41,7 +41,7 @@ struct health_terms health_terms_of(const struct health *health, const struct he
         .mode = rows->group->config.mode,
         .rekey_ms = rows->latest_rekey != NULL ? rows->latest_rekey->created_ms : 0,
         .omits_acks = rows->group->config.ack == KEK_ACK_NONE,
-        .has_anti_replay = rows->group->config.replay_window_ms != 0,
+        .has_anti_replay = group_replay_window_ms(rows->group) != 0,
         .stop_ms = health->server.state_in_doubt ? 0 : outage_traffic_stop_ms(&facts, health->now_ms),
         .follows = rows->upstream != NULL && rows->upstream->leader != LEADER_OWN,
         .timeline = timeline_from_records(rows->group, keys, health->now_ms)};
@@ -91,6 +91,8 @@ void health_add_group(struct health *health, const struct group_record *record,
     memcpy(group->name, record->config.name, sizeof(group->name));
     group->tek_remaining_s = seconds_between(health->now_ms, MAX(end_ms, ks_group_teks_end_ms(record)));
     group->stop_ms = end_ms;
+    group->id = record->id;
+    group->replay_window_ms = group_replay_window_ms(record);
     group->record = record;
     group->timeline = &terms->timeline;
     group->rollout.mode = record->config.mode;

@@ -68,7 +68,7 @@ struct health_group {
     char name[GROUP_NAME_MAX];
     uint64_t tek_remaining_s, kek_remaining_s;
     uint64_t stop_ms; /* as in health_terms */
-    uint32_t reserve_s;
+    uint32_t id, reserve_s, replay_window_ms;
     uint32_t cut_off; /* the members whose keys determine stop_ms because they reach no server, or 0 */
     const struct group_record *record; /* borrowed until health_finish_group */
     const struct timeline *timeline;   /* likewise */

@@ -138,16 +138,25 @@ json_t *health_problems_json(const struct health *health, enum health_state wors
     return problems;
 }
 
+static json_t *anti_replay_json(const struct health *health, const struct health_group *group)
+{
+    const struct api_group facts = api_health_group(&health->server, group->id);
+    const char *reason =
+        facts.replay_absence[0] != '\0' ? facts.replay_absence : "it has just been turned off";
+    return json_pack("{s:I, s:o}", "window_ms", (json_int_t)group->replay_window_ms, "reason",
+                     group->replay_window_ms != 0 ? json_null() : view_text(reason));
+}
+
 static json_t *group_json(const struct health *health, const struct health_group *group)
 {
     const json_int_t left_s = (json_int_t)seconds_between(health->now_ms, group->stop_ms);
-    return json_pack("{s:s, s:I, s:I, s:I, s:o, s:o, s:I, s:o, s:o}", "name", group->name, "tek_remaining_s",
-                     (json_int_t)group->tek_remaining_s, "kek_remaining_s",
+    return json_pack("{s:s, s:I, s:I, s:I, s:o, s:o, s:I, s:o, s:o, s:o}", "name", group->name,
+                     "tek_remaining_s", (json_int_t)group->tek_remaining_s, "kek_remaining_s",
                      (json_int_t)group->kek_remaining_s, "reserve_s", (json_int_t)group->reserve_s,
                      "traffic_stops_at", view_time(group->stop_ms), "traffic_stops_in_s",
                      health->server.state_in_doubt ? json_null() : json_integer(left_s), "members_cut_off",
                      (json_int_t)group->cut_off, "members", states_json(group->members), "rollout",
-                     rollout_json(group));
+                     rollout_json(group), "anti_replay", anti_replay_json(health, group));
 }
 
 static json_t *servers_json(const struct health *health)

@@ -107,7 +107,8 @@ json_t *view_settings(json_t *group, const struct group_config *config, bool sta
         char section[SETTING_NAME_MAX];
         const char *key = setting_split(s->name, section);
         if (status ? *section == '\0' && (s->flags & SETTING_REQUIRED) != 0
-                   : (s->flags & SETTING_SPARSE) != 0 && setting_get(s, config) == 0)
+                   : (s->flags & SETTING_SPARSE) != 0 && setting_get(s, config) == 0 &&
+                         !setting_opts_out(s, config))
             continue;
         json_t *value = setting_json(s, config), *parent = json_incref(json_object_get(group, section));
         if (*section != '\0')

@@ -91,23 +91,23 @@ json_t *view_group(const struct group_record *group, const struct member_count *
                    const struct rekey_record *last_rekey, uint64_t now_ms)
 {
     const struct group_config *config = &group->config;
-    return json_pack("{s:o, s:o, s:I, s:s, s:s, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, "
-                     "s:I, s:i, s:o, s:o}",
-                     "name", view_text(config->name), "identity", view_identity(&config->identity), "handle",
-                     (json_int_t)group->id, "type", "gdoi", "transport",
-                     setting_word("transport", told_group(group)->addr.family),
-                     "rekey_address", view_rekey_group(told_group(group)), "server_address",
-                     view_addr(&config->server_addr), "policy_version", (json_int_t)group->policy_version,
-                     "told_version", (json_int_t)group->distributed_version, "generation",
-                     (json_int_t)group->generation, "seq", (json_int_t)group->seq, "rekeys_sent",
-                     (json_int_t)group->rekeys_sent, "member_count", (json_int_t)count->all,
-                     "members_registered_here", (json_int_t)count->here, "members_gikev2",
-                     (json_int_t)count->gikev2, "sid_epoch",
-                     (json_int_t)group->sid_epoch, "next_sid", (json_int_t)group->next_sid, "last_rekey",
-                     last_rekey != NULL ? view_rekey(last_rekey) : json_null(), "pseudotime_ms",
-                     (json_int_t)ks_group_pseudotime_ms(group, now_ms), "keys_ahead", (int)group->runway_count,
-                     "config", view_config(config), "warnings",
-                     view_warnings(json_array(), config, group_serves_routers(config, count->third_party != 0)));
+    return json_pack(
+        "{s:o, s:o, s:I, s:s, s:s, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, "
+        "s:I, s:i, s:I, s:o, s:o}",
+        "name", view_text(config->name), "identity", view_identity(&config->identity), "handle",
+        (json_int_t)group->id, "type", "gdoi", "transport",
+        setting_word("transport", told_group(group)->addr.family), "rekey_address",
+        view_rekey_group(told_group(group)), "server_address", view_addr(&config->server_addr),
+        "policy_version", (json_int_t)group->policy_version, "told_version",
+        (json_int_t)group->distributed_version, "generation", (json_int_t)group->generation, "seq",
+        (json_int_t)group->seq, "rekeys_sent", (json_int_t)group->rekeys_sent, "member_count",
+        (json_int_t)count->all, "members_registered_here", (json_int_t)count->here, "members_gikev2",
+        (json_int_t)count->gikev2, "sid_epoch", (json_int_t)group->sid_epoch, "next_sid",
+        (json_int_t)group->next_sid, "last_rekey", last_rekey != NULL ? view_rekey(last_rekey) : json_null(),
+        "pseudotime_ms", (json_int_t)ks_group_pseudotime_ms(group, now_ms), "keys_ahead",
+        (int)group->runway_count, "replay_window_ms", (json_int_t)group_replay_window_ms(group), "config",
+        view_config(config), "warnings",
+        view_warnings(json_array(), config, group_serves_routers(config, count->third_party != 0)));
 }
 
 /* Whole seconds from now; 0: it is so already. */

@@ -15,11 +15,18 @@ const timeOf = (time) => clock(Date.parse(time), clusterNow());
 /** @param {import('./types.js').Eviction[]} evictions */
 const cutOffTexts = (evictions) => evictions.flatMap((e) => e.cut_off?.text ?? []);
 
-/** @param {{ changes: string[], findings: string[], access_ends: string | null, evictions: import('./types.js').Eviction[] }} result */
+/**
+ * @param {string | null} expected
+ * @param {string} latest
+ */
+const endText = (expected, latest) => (expected && expected !== latest
+    ? `by ${timeOf(expected)}, and at the latest by ${timeOf(latest)}` : `by ${timeOf(latest)}`);
+
+/** @param {{ changes: string[], findings: string[], access_ends: string | null, access_expected: string | null, evictions: import('./types.js').Eviction[] }} result */
 const removalOutcome = (result) => [
     h('p', result.evictions.length === 0 ? 'Access has ended: the branch holds no valid keys.'
         : result.evictions.at(-1)?.state === 'second-credential' ? `Access has not ended: ${result.evictions.at(-1)?.summary}.`
-        : result.access_ends ? `Access is expected to end by ${timeOf(result.access_ends)}. The Branches page shows the progress.`
+        : result.access_ends ? `Access is expected to end ${endText(result.access_expected, result.access_ends)}. The Branches page shows the progress.`
             : 'Access ends when the keys have been replaced. The Branches page shows the progress.'),
     findingsView([...result.findings, ...cutOffTexts(result.evictions)])];
 
@@ -60,6 +67,6 @@ export function evictionsView() {
     /** @type {import('./types.js').Eviction[]} */
     const groups = look('/v1/evictions', 2)?.evictions ?? [];
     return [...groups.filter((e) => e.state !== 'done').map((e) => h('p', { role: 'status' },
-        mark('wait', `Group ${e.group}: ${e.summary}.`, e.ends ? ` Removed branches are expected to lose access by ${timeOf(e.ends)}.` : ''))),
+        mark('wait', `Group ${e.group}: ${e.summary}.`, e.ends ? ` Removed branches are expected to lose access ${endText(e.expected, e.ends)}.` : ''))),
     findingsView(cutOffTexts(groups))];
 }

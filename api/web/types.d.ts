@@ -70,7 +70,7 @@ export interface Outcome {
     warnings: { group: string; code: string; text: string }[]; evictions?: { group: string; member: string; registered: boolean; why: string }[];
     members_shut_out: Record<string, number>; rekeys?: { group: string; octets: number; fragments: number; members_unable: number }[];
 }
-export interface Eviction { group: string; state: string; summary: string; ends: string | null; cut_off?: { text: string } }
+export interface Eviction { group: string; state: string; summary: string; ends: string | null; expected: string | null; cut_off?: { text: string } }
 export interface Kek { cipher: string; expires: string; remaining_s: number; renewal_in_s: number | null }
 export interface Revision { revision: number; time: string; way: string; author: string; server: string; changes: string[] }
 export interface LogEvent { seq: number; time: string; facility: string; name: string; severity: number; line: string }

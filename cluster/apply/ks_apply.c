@@ -11,6 +11,7 @@
 #include "cluster/apply/removed_groups.h"
 #include "cluster/apply/rollback_guard.h"
 #include "cluster/keys/apply.h"
+#include "cluster/keys/default_replay.h"
 #include "cluster/paths/path_check.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_api_token.h"

@@ -9,6 +9,7 @@
 err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c); /* level 1, in cluster/conversion */
 err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c);
 err_t ks_apply_reset_postponed(struct ks_apply *a, const struct cmd_reset_postponed *c);
+err_t ks_apply_silent_skipped(struct ks_apply *a, const struct cmd_silent_skipped *c);
 err_t ks_apply_old_credentials(struct ks_apply *a, const struct cmd_old_credentials *c);
 err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c);
 err_t ks_apply_keys_confirmed(struct ks_apply *a, const struct cmd_keys_confirmed *c);

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "cluster/keys/apply.h"
+#include "cluster/keys/default_replay.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_runway.h"
@@ -102,6 +103,7 @@ err_t ks_apply_group_leader(struct ks_apply *a, const struct cmd_group_leader *c
     up->leader = c->leader;
     up->why = c->why;
     up->since_ms = a->now_ms;
+    default_replay_end_if_shared(group);
     if (c->leader != LEADER_OWN) {
         up->source = c->source;
         memset(group->record.runway, 0, sizeof(group->record.runway)); /* U4 in tek_follow.h */
@@ -123,6 +125,7 @@ err_t ks_apply_coop_set(struct ks_apply *a, const struct cmd_coop_set *c)
     up->group_id = c->group_id;
     up->term = up->term != 0 ? up->term : 1; /* Term 0 means that there is no row. */
     up->coop = c->coop;
+    default_replay_end_if_shared(group);
     a->result->changed = true;
     ks_write_group(a, group);
     return E_OK;

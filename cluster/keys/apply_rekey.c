@@ -285,6 +285,8 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     if (rekey->kind == REKEY_INITIAL && !first_keys)
         after_kek_expiry(a, group);
     keys->made = last_served(a, keys, c);
+    if (keys->urgent_request <= keys->made)
+        keys->urgent_request = 0;
     if (c->is_reset && !rekey->has_tek && !tek_follow_is_on(group))
         request_reset_tek(group);
     while (keys->notice_count > 0 && keys->notices[0].until_ms <= a->now_ms)

@@ -16,6 +16,16 @@ void apply_request_replace(struct ks_apply *a, struct ks_group *group)
         add_request(a, group, REQUEST_REPLACE);
 }
 
+/* A replacement that is under way delays the eviction, so it becomes urgent too. */
+static void mark_urgent(const struct ks_state *state, struct ks_group *group)
+{
+    struct key_replacement *r = &group->keys.replacement;
+    if (state->level < URGENT_EVICTION_LEVEL)
+        return;
+    group->keys.urgent_request = group->keys.asked;
+    r->is_urgent |= r->step == REPLACEMENT_DISTRIBUTING;
+}
+
 void apply_record_reset(const struct ks_state *state, struct ks_group *group, enum key_request kind,
                         enum reset_cause cause)
 {
@@ -23,6 +33,9 @@ void apply_record_reset(const struct ks_state *state, struct ks_group *group, en
     group->keys.reset_causes |= recorded;
     if ((recorded & RESET_PRECAUTIONS) == 0)
         group->keys.requests[kind] = ++group->keys.asked;
+    if (cause == RESET_OPERATOR || cause == RESET_EVICTION || cause == RESET_WIDER_KEY ||
+        cause == RESET_WITHDRAWAL)
+        mark_urgent(state, group);
 }
 
 void apply_request_reset(struct ks_apply *a, struct ks_group *group, enum reset_cause cause)
@@ -36,10 +49,13 @@ void apply_request_reset(struct ks_apply *a, struct ks_group *group, enum reset_
 void apply_request_eviction(struct ks_apply *a, struct ks_group *group)
 {
     /* Members keep the KEK from before a change of the settings until that change has reset the group. */
-    if (timeline_rekeys_in_band(group) && (group->keys.reset_causes & 1U << RESET_SETTINGS) == 0)
-        add_request(a, group, REQUEST_REPLACE);
-    else
+    if (timeline_rekeys_in_band(group) && (group->keys.reset_causes & 1U << RESET_SETTINGS) == 0) {
+        group->keys.requests[REQUEST_REPLACE] = ++group->keys.asked;
+        mark_urgent(a->state, group);
+        ks_write_group(a, group);
+    } else {
         apply_request_reset(a, group, RESET_EVICTION);
+    }
 }
 
 err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c)

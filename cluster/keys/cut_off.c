@@ -22,14 +22,19 @@ void cut_off_omit(struct cut_off *list, size_t index)
     list->count--;
 }
 
+bool cut_off_is_overdue(const struct ks_member *member, uint64_t contact_ms, uint64_t now_ms)
+{
+    const bool reports = member->report != NULL && member->record.peer_level != PEER_FOREIGN;
+    const uint64_t interval_ms = reports ? 1000 * (uint64_t)member->report->interval_s : 0;
+    return interval_ms != 0 && contact_ms + REPORT_OVERDUE_INTERVALS * interval_ms < now_ms;
+}
+
 /* True if the member has missed the latest rekey, or its next report is overdue. */
 static bool is_silent(const struct ks_group *group, const struct ks_member *member, uint64_t contact_ms,
                       uint64_t now_ms)
 {
-    const bool reports = member->report != NULL && member->record.peer_level != PEER_FOREIGN;
-    const uint64_t interval_ms = reports ? 1000 * (uint64_t)member->report->interval_s : 0;
     return (member->record.missed_in_row > 0 && contact_ms < group->rekey.created_ms) ||
-           (interval_ms != 0 && contact_ms + REPORT_OVERDUE_INTERVALS * interval_ms < now_ms);
+           cut_off_is_overdue(member, contact_ms, now_ms);
 }
 
 /* A member can fetch the new keys and still miss the deletion of the old ones. */

@@ -27,6 +27,8 @@ struct cut_off_facts {
     bool is_split; /* Another server is out of contact, and may give its runway keys to the branches. */
 };
 
+/* True if an agent that was last heard at contact_ms has missed several reports. */
+bool cut_off_is_overdue(const struct ks_member *member, uint64_t contact_ms, uint64_t now_ms);
 /* Returns when the TEKs that have been distributed by now expire. Apply records this at an eviction. */
 uint64_t cut_off_keys_end_ms(const struct ks_group *group, uint64_t now_ms);
 /* Finds the branches that would miss a change of keys now. */

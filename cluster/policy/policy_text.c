@@ -63,6 +63,14 @@ static const char *format_endpoint(const struct prefix *prefix, uint16_t port, c
     return out;
 }
 
+static const char *format_setting(const struct group_setting *setting, const struct group_config *group,
+                                  char out[SETTING_TEXT_MAX])
+{
+    const bool is_unset =
+        strncmp(setting->name, "replay.", strlen("replay.")) == 0 && !group_sets_replay(group);
+    return is_unset ? "default" : setting_format(setting, group, out);
+}
+
 static void describe_acl_entry(const struct policy_edit *edit, char out[POLICY_TEXT_MAX])
 {
     const struct group_config *group = edit->after.any != NULL ? edit->group_after : edit->group_before;
@@ -124,8 +132,8 @@ static void describe_edit(const struct policy_edit *edit, const struct policy *f
               identity_format(&item.group->identity, value));
     else if (edit->part == POLICY_SETTING)
         print(out, "group %s: %s %s, was %s", group->name, item.setting->name,
-              setting_format(item.setting, group, value),
-              setting_format(item.setting, edit->group_before, old));
+              format_setting(item.setting, group, value),
+              format_setting(item.setting, edit->group_before, old));
     else if (edit->part == POLICY_ACL_ENTRY)
         describe_acl_entry(edit, out);
     else if (edit->part == POLICY_MEMBER_LIST)

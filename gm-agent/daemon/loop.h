@@ -6,7 +6,7 @@
  *
  *   files        state_file, handover_file, status_client
  *   network      udp_listener, ike_socket, ike_job, server_resolver, multicast_listener
- *   kernel       datapath_driver, state_store, path_prober, echo_socket, router_watch
+ *   kernel       datapath_driver, state_store, path_prober, echo_socket, site_socket, router_watch
  *   observation  sampler, health_monitor, status_server, responder
  *   process      service, loop */
 #ifndef GM_AGENT_DAEMON_LOOP_H

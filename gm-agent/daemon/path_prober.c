@@ -38,17 +38,18 @@ static enum path_sending send_probe(const struct path_prober *prober, struct net
     const struct topology *topology = reconciler_snapshot(reconciler);
     const struct site_address *source = &prober->site.addresses[site_family_index(&probe->peer)];
     struct datapath *backend = reconciler_backend(reconciler);
-    if (source->addr.family == 0 || source->addr.family != probe->peer.family)
+    const struct addr *from = source->addr.family != 0 ? &source->addr : &probe->fallback_source;
+    if (from->family == 0 || from->family != probe->peer.family)
         return SENDING_UNABLE;
     struct route_query query = {source->addr, probe->peer, .vrf = topology->vrf_index};
     struct probe_path path = {.topology = topology,
                               .rules = reconciler_rules(reconciler),
-                              .source = source->addr,
+                              .source = *from,
                               .own = find_route(netlink, &query),
                               .plaintext_mtu = backend->ops->plaintext_mtu(backend, probe->peer.family),
                               .known_mtu = backend->ops->fits(backend, &probe->peer),
                               .tun_index = if_nametoindex(prober->datapath->agent->config->datapath.tun)};
-    if (router_probe_host_query(topology, source, &probe->peer, &query))
+    if (source->addr.family != 0 && router_probe_host_query(topology, source, &probe->peer, &query))
         path.hosts = find_route(netlink, &query);
 
     uint8_t buffer[PROBE_LEN_MAX];

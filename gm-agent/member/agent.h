@@ -17,8 +17,8 @@
  *
  *   helpers      key_times, time_mark, gm_addresses, learned, exemptions, echo_probe, probe_burst,
  *                agent_condition, gm_env
- *   components   gm_phase, gm_reports, gm_keys, gm_time, gm_ike*, gm_schedule, gm_servers, gm_succession,
- *                gm_path_check, gm_paths
+ *   components   gm_phase, gm_reports, gm_keys, gm_time, time_notices, gm_ike*, gm_schedule, gm_servers,
+ *                gm_succession, gm_path_check, gm_paths
  *   queries      agent_status, agent_health
  *   restarts     handover
  *   procedures   gm_round: registrations; gm_reporter: reports and their answers; gm_rekey: rekeys
@@ -76,6 +76,7 @@ struct agent {
     struct gm_reports reports;
     struct gm_keys keys;
     struct gm_time time;
+    struct time_notices notices;
     struct gm_ike ike;
     struct gm_schedule schedule;
     struct gm_servers servers;

@@ -40,9 +40,10 @@ bool router_probe_prepare(const struct probe_path *path, struct probe *probe, ui
     /* If a routing rule gives the hosts another uplink, the probe would say nothing about their path. */
     const bool is_diverted = hosts != own && is_uplink(path->topology, hosts) &&
                              (path->topology->uplink_table_count > 1 || own == 0);
-    if (policy_interpret(path->rules, packet, POLICY_SENT).action != POLICY_PROTECT)
+    const bool is_notice = probe->time_s != 0;
+    if (!is_notice && policy_interpret(path->rules, packet, POLICY_SENT).action != POLICY_PROTECT)
         *result = SENDING_UNPROTECTED;
-    else if (path->plaintext_mtu == 0 || is_diverted)
+    else if (path->plaintext_mtu == 0 || (is_diverted && !is_notice))
         *result = SENDING_UNABLE;
     else if (own == 0) /* The hosts have no route either, so the probe counts as lost. */
         *result = SENDING_YES;

@@ -99,9 +99,11 @@ err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy
     err_t err = is_cached ? E_OK : policy_load_config(core, core->config, SIZE_MAX, out, why);
     if (err == E_OK && !is_cached)
         err = make_digests(cache, core, *out);
-    if (err == E_OK)
-        policy_load_timers(maker.state, core->config, *out);
-    return err;
+    if (err != E_OK)
+        return err;
+    policy_load_timers(maker.state, core->config, *out);
+    policy_load_replay(maker.state, core->config, *out);
+    return E_OK;
 }
 
 void file_cache_return(struct file_cache *cache, struct policy_draft *draft)

@@ -18,5 +18,9 @@ err_t policy_load_config(struct core *core, const struct ksd_config *config, siz
  * has for it, and a new one gets a reserve of 12 hours. Can be repeated after the cluster has changed. */
 void policy_load_timers(const struct ks_state *state, const struct ksd_config *config,
                         struct policy *document);
+/* Likewise, a group that omits its replay section keeps the cluster's, unless its other settings forbid a window. A patch
+ * must not call this, because it omits the section only to return to the default. */
+void policy_load_replay(const struct ks_state *state, const struct ksd_config *config,
+                        struct policy *document);
 
 #endif

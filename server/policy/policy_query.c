@@ -87,6 +87,7 @@ void policy_query_diff(struct core *core, const struct policy_input *input, stru
                              : policy_load_revision(core, input->to_revision, &to);
     if (err == E_OK && input->to_file) {
         policy_load_timers(core_state(core), core->config, to);
+        policy_load_replay(core_state(core), core->config, to);
         file_modes_raise(to, from, NULL);
     }
     if (err == E_OK)

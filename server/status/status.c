@@ -207,7 +207,9 @@ void status_health(const struct status_source *source, struct api_health *out)
     for (size_t i = 0; i < out->group_count; i++) {
         const struct ks_group *group = core_state(core)->groups[i];
         out->groups[i] = (struct api_group){group->record.id, group->third_party_members != 0,
-                                            core_minority_limit_ms(core, group)};
+                                            .minority_ms = core_minority_limit_ms(core, group)};
+        snprintf(out->groups[i].replay_absence, sizeof(out->groups[i].replay_absence), "%s",
+                 core_anti_replay_absence(core, group));
     }
     out->trust_expires_s = core_trust_expires_s(core);
     out->crl_due_s = core_crl_due_s(core);

@@ -46,16 +46,22 @@ static void render_group_table(FILE *out, const json_t *groups)
     bool has_inactive = false;
     for (size_t i = 0; i < json_array_size(groups) && i < GROUPS_SHOWN; i++)
         has_inactive |= number_at(json_array_get(groups, i), "members.inactive") > 0;
-    fprintf(out, "\n%-20s %8s%s %8s %8s %8s %10s %10s\n", "Group", "Healthy", has_inactive ? " Inactive" : "",
-            "Unknown", "Degraded", "Failed", "TEK left", "KEK left");
+    fprintf(out, "\n%-20s %8s%s %8s %8s %8s %10s %10s  %s\n", "Group", "Healthy",
+            has_inactive ? " Inactive" : "", "Unknown", "Degraded", "Failed", "TEK left", "KEK left",
+            "Anti-replay");
     for (size_t i = 0; i < json_array_size(groups) && i < GROUPS_SHOWN; i++) {
         const json_t *g = json_array_get(groups, i);
         fprintf(out, "%-20s %8lld", text_at(g, "name"), (long long)number_at(g, "members.healthy"));
         if (has_inactive)
             fprintf(out, " %8lld", (long long)number_at(g, "members.inactive"));
-        fprintf(out, " %8lld %8lld %8lld %8lld s %8lld s\n", (long long)number_at(g, "members.unknown"),
+        fprintf(out, " %8lld %8lld %8lld %8lld s %8lld s", (long long)number_at(g, "members.unknown"),
                 (long long)number_at(g, "members.degraded"), (long long)number_at(g, "members.failed"),
                 (long long)number_at(g, "tek_remaining_s"), (long long)number_at(g, "kek_remaining_s"));
+        if (number_at(g, "anti_replay.window_ms") != 0)
+            fprintf(out, "  %g s", (double)number_at(g, "anti_replay.window_ms") / 1000);
+        else if (is_there(g, "anti_replay"))
+            fprintf(out, "  off: %s", text_at(g, "anti_replay.reason"));
+        fputc('\n', out);
     }
     if (json_array_size(groups) > GROUPS_SHOWN)
         fprintf(out, "and %zu more; ksctl status --json lists all\n", json_array_size(groups) - GROUPS_SHOWN);

@@ -110,7 +110,7 @@ static void put_tek(FILE *out, const json_t *entry, const json_t *tek)
 static void put_clock(FILE *out, const json_t *group)
 {
     long long ms = (long long)number_at(group, "pseudotime_ms");
-    if (number_at(group, "config.replay.window_ms") != 0)
+    if (number_at(group, "replay_window_ms") != 0 || number_at(group, "config.replay.window_ms") != 0)
         fprintf(out, "  Replay Value %lld.%02lld secs\n\n", ms / 1000, ms % 1000 / 10);
 }
 

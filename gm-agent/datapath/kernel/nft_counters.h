@@ -9,6 +9,7 @@ enum nft_counter_id {
     NFT_COUNTER_NO_POLICY,   /* dropped: came in ESP of the group, but no selector has it */
     NFT_COUNTER_PROBES_IN,   /* path probes that were decrypted */
     NFT_COUNTER_PROBES_OUT,  /* path probes that were passed to encryption */
+    NFT_COUNTER_NOTICES_IN,  /* time notices, which also count as decrypted probes */
     NFT_COUNTER_COUNT,
 };
 const char *nft_counter_name(enum nft_counter_id id);

@@ -11,6 +11,7 @@
 
 enum nft_senders_detail { NFT_SENDERS_PROTOCOL, NFT_SENDERS_SPI, NFT_SENDERS_SEQUENCE };
 enum { NFT_SENDERS_MAX = 64, NFT_SENDERS_TIMEOUT_MS = 10000 };
+enum { NFT_LATE_SENDERS_MAX = 1024 }; /* with NFT_SENDERS_SEQUENCE, whose senders each need a time notice */
 
 /* Creates the set unless it exists, and appends a rule without a verdict that records every packet. */
 void nft_senders_record(struct nft_batch *b, const char *chain, enum nft_senders_detail detail);

@@ -211,20 +211,42 @@ static void put_mark(struct nlmsghdr *message, const struct xfrm_policy *policy)
         mnl_attr_put(message, XFRMA_MARK, sizeof(mark), &mark);
 }
 
+static void fill_template(struct xfrm_user_tmpl *tmpl, const struct xfrm_policy *policy)
+{
+    memset(tmpl, 0, sizeof(*tmpl));
+    put_address(&tmpl->id.daddr, &policy->tmpl_dst);
+    put_address(&tmpl->saddr, &policy->tmpl_src);
+    tmpl->id.spi = htonl(policy->tmpl_spi);
+    tmpl->id.proto = IPPROTO_ESP;
+    tmpl->family = policy->dst.addr.family;
+    tmpl->reqid = policy->reqid;
+    tmpl->mode = XFRM_MODE_TUNNEL;
+    tmpl->optional = policy->optional;
+    tmpl->aalgos = tmpl->ealgos = tmpl->calgos = ~0u;
+}
+
 static void put_template(struct nlmsghdr *message, const struct xfrm_policy *policy)
 {
     struct xfrm_user_tmpl tmpl;
-    memset(&tmpl, 0, sizeof(tmpl));
-    put_address(&tmpl.id.daddr, &policy->tmpl_dst);
-    put_address(&tmpl.saddr, &policy->tmpl_src);
-    tmpl.id.spi = htonl(policy->tmpl_spi);
-    tmpl.id.proto = IPPROTO_ESP;
-    tmpl.family = policy->dst.addr.family;
-    tmpl.reqid = policy->reqid;
-    tmpl.mode = XFRM_MODE_TUNNEL;
-    tmpl.optional = policy->optional;
-    tmpl.aalgos = tmpl.ealgos = tmpl.calgos = ~0u;
+    fill_template(&tmpl, policy);
     mnl_attr_put(message, XFRMA_TMPL, sizeof(tmpl), &tmpl);
+}
+
+void xfrm_build_socket_policy(struct xfrm_socket_policy *out, const struct xfrm_sa *sa, uint8_t protocol)
+{
+    const struct xfrm_policy policy = {.src.addr.family = sa->dst.family,
+                                       .dst.addr.family = sa->dst.family,
+                                       .protocol = protocol,
+                                       .tmpl_src = sa->src,
+                                       .tmpl_dst = sa->dst,
+                                       .tmpl_spi = sa->spi,
+                                       .reqid = sa->reqid};
+    memset(out, 0, sizeof(*out));
+    put_selector(&out->info.sel, &policy);
+    no_limits(&out->info.lft);
+    out->info.dir = XFRM_POLICY_OUT;
+    out->info.action = XFRM_POLICY_ALLOW;
+    fill_template(&out->tmpl, &policy);
 }
 
 struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy)

@@ -82,6 +82,12 @@ struct nlmsghdr *xfrm_build_sequence(uint8_t buffer[XFRM_MESSAGE_MAX], const str
  * no moment between. */
 struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy);
 struct nlmsghdr *xfrm_build_policy_delete(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy);
+/* The value of IP_XFRM_POLICY or IPV6_XFRM_POLICY that sends a socket's packets of one protocol through an SA. */
+struct xfrm_socket_policy {
+    struct xfrm_userpolicy_info info;
+    struct xfrm_user_tmpl tmpl;
+};
+void xfrm_build_socket_policy(struct xfrm_socket_policy *out, const struct xfrm_sa *sa, uint8_t protocol);
 /* type: XFRM_MSG_GETSA or XFRM_MSG_GETPOLICY. */
 struct nlmsghdr *xfrm_build_dump(uint8_t buffer[XFRM_MESSAGE_MAX], uint16_t type);
 

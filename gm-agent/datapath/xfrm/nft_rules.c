@@ -9,7 +9,7 @@
 
 enum { TCP_FLAGS_AT = 13, TCP_SYN = 0x02, IP6_NEXT_HEADER_AT = 6 };
 
-const char nft_spi_set[] = "spis", nft_probe_set[] = "probes";
+const char nft_spi_set[] = "spis", nft_probe_set[] = "probes", nft_notice_set[] = "notices";
 
 bool nft_rules_need_arrivals(const struct xfrm_site *site)
 {

@@ -17,7 +17,12 @@
 #include "gm-agent/datapath/kernel/nft_message.h"
 #include "gm-agent/datapath/xfrm/replay_plan.h"
 
-enum replay_counter { REPLAY_COUNTER_EARLY, REPLAY_COUNTER_LATE, REPLAY_COUNTER_COUNT };
+enum replay_counter {
+    REPLAY_COUNTER_EARLY,
+    REPLAY_COUNTER_LATE,
+    REPLAY_COUNTER_LAGGING, /* late, but accepted because of replay_key.lag_us */
+    REPLAY_COUNTER_COUNT
+};
 
 enum { REPLAY_RULES_MAX = 512 << 10 }; /* bytes of a batch */
 

@@ -465,6 +465,13 @@ uint32_t xfrm_plan_inner_mtu(const struct xfrm_site *site, const struct datapath
     return site->inner_mtu >= IP6_MTU_MIN && site->inner_mtu < inner ? site->inner_mtu : inner;
 }
 
+void xfrm_plan_follow_anchor(struct xfrm_plan *plan, const struct xfrm_sa *sa)
+{
+    for (size_t i = 0; i < plan->policy_count; i++)
+        if (plan->policies[i].reqid == sa->reqid && plan->policies[i].tmpl_dst.family == sa->dst.family)
+            plan->policies[i].tmpl_dst = sa->dst;
+}
+
 const struct xfrm_sa *xfrm_plan_outbound_sa(const struct xfrm_plan *plan, const struct xfrm_site *site)
 {
     for (size_t i = 0; i < plan->sa_count; i++)

@@ -117,6 +117,8 @@ void xfrm_plan_order(struct xfrm_plan *plan, const struct xfrm_kernel *kernel);
 void xfrm_plan_diff(struct xfrm_diff *out, const struct xfrm_plan *plan, const struct xfrm_kernel *kernel);
 /* True if an SA of the plan has expired, so that the kernel is expected to lack it. */
 bool xfrm_plan_has_expired_sa(const struct xfrm_plan *plan, const struct xfrm_now *now);
+/* Points the plan's policies at the destination of this outbound SA. */
+void xfrm_plan_follow_anchor(struct xfrm_plan *plan, const struct xfrm_sa *sa);
 /* Returns the first outbound SA, or NULL. Both address families use the same key. */
 const struct xfrm_sa *xfrm_plan_outbound_sa(const struct xfrm_plan *plan, const struct xfrm_site *site);
 

@@ -142,9 +142,7 @@ bool xfrm_plan_choose_anchors(struct xfrm_plan *plan, const struct xfrm_site *si
         if (!xfrm_sa_needs_sid(site, sa))
             continue;
         can_send = choose_anchor(sa, site, kernel, &sids_left) && can_send;
-        for (size_t k = 0; k < plan->policy_count; k++)
-            if (plan->policies[k].reqid == sa->reqid && plan->policies[k].tmpl_dst.family == sa->dst.family)
-                plan->policies[k].tmpl_dst = sa->dst;
+        xfrm_plan_follow_anchor(plan, sa);
     }
     return can_send;
 }

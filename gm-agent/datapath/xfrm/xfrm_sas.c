@@ -40,6 +40,37 @@ static struct xfrm_sa *with_lifetime(struct xfrm_sas *sas, size_t index)
     return sa;
 }
 
+/* Returns the index of the kernel's copy of the SA that has the lowest counter, at either anchor, or sa_count. */
+static size_t find_installed(const struct xfrm_kernel *kernel, const struct xfrm_sa *sa)
+{
+    size_t best = kernel->sa_count;
+    for (size_t i = 0; i < kernel->sa_count; i++) {
+        const struct xfrm_sa *other = &kernel->sas[i];
+        if (other->spi == sa->spi && other->reqid == sa->reqid && other->dst.family == sa->dst.family &&
+            (best == kernel->sa_count || kernel->usage[i].sequence < kernel->usage[best].sequence))
+            best = i;
+    }
+    return best;
+}
+
+bool xfrm_sas_replace_worn(struct xfrm_sas *sas, const struct replay_plan *replay)
+{
+    bool replaces = false;
+    for (struct xfrm_sa *sa = sas->plan->sas; sa < sas->plan->sas + sas->plan->sa_count; sa++) {
+        const size_t at = find_installed(sas->kernel, sa);
+        if (!is_outbound(sas, sa) || replay_plan_find(replay, sa->spi) == NULL || at == sas->kernel->sa_count)
+            continue;
+        const struct addr spare = xfrm_plan_address(&sas->host->site, sa->dst.family, XFRM_SPARE);
+        const bool is_worn = sas->kernel->usage[at].sequence >= REPLAY_SEQUENCE_WORN;
+        const bool is_at_spare = addr_equal(&sas->kernel->sas[at].dst, &spare);
+        sa->dst = xfrm_plan_address(&sas->host->site, sa->dst.family,
+                                    is_at_spare != is_worn ? XFRM_SPARE : XFRM_ANCHOR);
+        xfrm_plan_follow_anchor(sas->plan, sa);
+        replaces = replaces || is_worn;
+    }
+    return replaces;
+}
+
 err_t xfrm_sas_prepare(struct xfrm_sas *sas, const struct xfrm_diff *diff, const char **why)
 {
     *why = "cannot delete a conflicting SA";

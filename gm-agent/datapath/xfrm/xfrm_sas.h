@@ -24,6 +24,9 @@ struct xfrm_sas {
     } failures; /* integrity failures per SA, as last read */
 };
 
+/* Chooses the anchor of each outbound SA whose sequence number carries the time. A worn one moves to the other anchor,
+ * so that its successor exists before the policies switch. Returns true in that case. Call it before xfrm_plan_diff. */
+bool xfrm_sas_replace_worn(struct xfrm_sas *sas, const struct replay_plan *replay);
 /* Deletes conflicting SAs, corrects lifetimes and adds the inbound SAs. */
 err_t xfrm_sas_prepare(struct xfrm_sas *sas, const struct xfrm_diff *diff, const char **why);
 err_t xfrm_sas_add_outbound(struct xfrm_sas *sas, const struct xfrm_diff *diff, struct xfrm_sids *sids,

@@ -184,6 +184,12 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
     case CMD_OLD_CREDENTIALS:
         c->u.old_credentials.group_id = draw_u32(d);
         break;
+    case CMD_DEFAULT_REPLAY:
+        c->u.default_replay = (struct cmd_default_replay){draw_u32(d), 1 + draw_below(d, DEFAULT_REPLAY_ON)};
+        return;
+    case CMD_SILENT_SKIPPED:
+        c->u.silent_skipped = (struct cmd_silent_skipped){draw_u32(d), draw_u32(d)};
+        return;
     case CMD_RESET_POSTPONED:
         c->u.reset_postponed = (struct cmd_reset_postponed){draw_u32(d), draw_below(d, OBSTACLE_COUNT)};
         return;

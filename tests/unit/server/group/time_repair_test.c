@@ -122,8 +122,6 @@ static void watch_time(struct network *n, struct test_site *site)
     if (doubts != 0)
         step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIME_IN_DOUBT, .doubts = doubts});
     esp_path_read_lead(&site->path, site->mono_ms, &replay);
-    if (replay.exhausted_spi != 0)
-        step(n, site, (struct agent_event){.kind = AGENT_EVENT_KEY_EXHAUSTED, .spi = replay.exhausted_spi});
 }
 
 static void tick(struct network *n, uint64_t ms)

@@ -1,0 +1,97 @@
+/* silent_members.c - lets an eviction proceed without the members that have neither registered nor confirmed.
+ *
+ * The decision reads only committed answers, which a removed router cannot forge. It only brings the deletion of the
+ * old keys forward, so the timers remain the upper bound. */
+#include <sys/param.h>
+
+#include "base/ignore.h"
+#include "base/text/text_append.h"
+#include "cluster/keys/cut_off.h"
+#include "cluster/keys/replacement.h"
+#include "cluster/keys/timing.h"
+#include "cluster/state/ks_report_time.h"
+#include "server/group/group_internal.h"
+
+enum {
+    QUIET_MS = 3000,  /* After an answer, others may still be under way on slow links or at a busy server. */
+    RETURN_MS = 1000, /* after the spread, for an overdue member whose link has just come back */
+    NAMED_MAX = 8,    /* members in the log */
+};
+
+struct roll {
+    uint32_t answered;
+    uint32_t silent;  /* although they were in contact recently */
+    uint32_t overdue; /* They were already silent for a long time. */
+};
+
+static struct roll call_roll(const struct core *core, const struct ks_group *group)
+{
+    const struct key_replacement *r = &group->keys.replacement;
+    const uint64_t now_ms = core_cluster_now(core);
+    const struct ks_member *member;
+    struct roll roll = {};
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        if (replacement_has_answer(r, &member->record))
+            roll.answered++;
+        else if (!replacement_awaits(r, &member->record))
+            continue;
+        else if (cut_off_is_overdue(member, ks_report_time_contact_ms(core_state(core), member, now_ms),
+                                    now_ms))
+            roll.overdue++;
+        else
+            roll.silent++;
+    }
+    return roll;
+}
+
+static void on_committed([[maybe_unused]] void *context, [[maybe_unused]] const struct apply_result *result)
+{
+    /* The next check repeats a lost command. */
+}
+
+void silent_members_check(struct core *core, const struct ks_group *group, struct patience *patience)
+{
+    const struct key_replacement *r = &group->keys.replacement;
+    if (!replacement_may_skip(group, core_cluster_now(core)))
+        return;
+    const struct roll roll = call_roll(core, group);
+    /* After a gap between two checks, this server has not been sending the notices. */
+    if (patience->seq != r->seq ||
+        core->now_ms > patience->checked_ms + replacement_poll_ms(group) + QUIET_MS)
+        *patience = (struct patience){.seq = r->seq, .since_ms = core->now_ms};
+    if (roll.answered != patience->answered)
+        patience->answered_ms = core->now_ms;
+    patience->answered = roll.answered;
+    patience->checked_ms = core->now_ms;
+
+    /* If most members are silent, the fault is probably on the servers' side. */
+    if (roll.silent + roll.overdue == 0 || roll.answered < MAX(roll.silent, 1))
+        return;
+    uint64_t due_ms = patience->since_ms + timing_reset_spread_ms(group) + RETURN_MS;
+    if (roll.silent != 0)
+        due_ms = MAX(patience->since_ms + replacement_patience_ms(group, core_cut_off_facts(core).is_split),
+                     patience->answered_ms + QUIET_MS);
+    const struct command command = {.type = CMD_SILENT_SKIPPED,
+                                    .time_ms = core_cluster_now(core),
+                                    .u.silent_skipped = {group->record.id, r->seq}};
+    if (core->now_ms >= due_ms)
+        IGNORE(core_propose(core, &command, on_committed, NULL));
+}
+
+void silent_members_log(const struct ks_group *group)
+{
+    const struct key_replacement *r = &group->keys.replacement;
+    const struct ks_member *member;
+    char names[NAMED_MAX * ID_TEXT_MAX] = "", name[ID_TEXT_MAX];
+    unsigned count = 0;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        if (member->record.seq_base < r->awaited_seq || replacement_has_answer(r, &member->record))
+            continue;
+        if (count++ < NAMED_MAX)
+            text_append(names, sizeof(names), "%s%s", count > 1 ? ", " : "",
+                        identity_format(&member->record.identity, name));
+    }
+    if (count != 0)
+        event(KS_MEMBERS_SKIPPED, group->record.config.name, count, names,
+              count > NAMED_MAX ? ", and others" : "");
+}
