@@ -115,6 +115,8 @@ void setting_set(const struct group_setting *s, struct group_config *config, uin
 void setting_copy(const struct group_setting *s, struct group_config *to, const struct group_config *from)
 {
     memcpy((char *)to + s->offset, field_of(s, from), s->size);
+    if (s->offset == offsetof(struct group_config, replay_window_ms) && from->replay_window_ms == 0)
+        to->replay_attribute = from->replay_attribute; /* It distinguishes "off" from the default. */
 }
 
 bool setting_opts_out(const struct group_setting *s, const struct group_config *config)

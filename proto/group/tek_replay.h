@@ -25,7 +25,6 @@ constexpr uint8_t REPLAY_DEFAULT_BIT = 0x80;
 enum {
     REPLAY_WINDOW_MS_MAX = 100000,
     REPLAY_DEFAULT_WINDOW_MS = 30000, /* It covers an agent's handover, and 12 hours of drift at 400 ppm. */
-    REPLAY_DEFAULT_ATTRIBUTE = 32301,
     REPLAY_SEQUENCE_WINDOW_MS_MIN = 2000, /* A shorter window leaves no room for slots and clock errors. */
     REPLAY_SLOT_BITS_MIN = 12,
     TEK_REPLAY_LEN = 1 + 4 + 8 + 4 + 1,

@@ -126,7 +126,7 @@ static const char *judge(const struct survey *s, const struct ks_member *member,
         return third_party;
     if (is_ready && !is_overdue && contact_ms >= roll_call_ms)
         return NULL;
-    if (((is_overdue || member->report == NULL) && has_expired_keys(s, contact_ms)) || is_unheard(s, member))
+    if ((is_overdue && has_expired_keys(s, contact_ms)) || is_unheard(s, member))
         return NULL;
     if (is_overdue)
         return out_of_contact;

@@ -106,10 +106,10 @@ void policy_costs_of_timers(const struct policy_draft *draft)
             note_sender_ids(draft, to);
         if (to->replay_window_ms != 0 && (new_rate || from->replay_window_ms != to->replay_window_ms))
             note_anti_replay(draft, group, to);
-        const bool has_default =
-            group != NULL && group_replay_window_ms(&group->record) != 0 && !group_sets_replay(to);
-        if (has_default && group_default_replay_conflict(to) != NULL)
-            NOTE(draft, to, "it loses anti-replay, because %s", group_default_replay_conflict(to));
+        if (from != NULL && !group_sets_replay(from) && !group_sets_replay(to) &&
+            group_default_replay_conflict(from) == NULL && group_default_replay_conflict(to) != NULL)
+            NOTE(draft, to, "it has no anti-replay by default, because %s",
+                 group_default_replay_conflict(to));
         if (to->replay_window_ms != 0 && from != NULL && from->replay_window_ms == 0 && group != NULL)
             note_third_parties(draft, group, to);
     }

@@ -105,6 +105,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     upgrade.sh)
         git cat-file -e "$PREVIOUS_RELEASE" 2> /dev/null || { echo "SKIPPED: commit $PREVIOUS_RELEASE is missing from this clone"; return 0; }
         enroller=$(tests/lib/released.sh) && install -s "$enroller/gm-agent" "$work/suite/gm-agent-released" || return 1
+        install -s "$enroller/ksd" "$work/suite/ksd-released" || return 1
         ;;
     esac
     ! grep -q /suite/sites.sh "$work/suite/run.sh" || tests/vm/sites_files.sh "$enroller" "$work/suite" || return 1

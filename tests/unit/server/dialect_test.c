@@ -32,6 +32,7 @@ static struct rig *open_at(struct addr at, uint64_t seed, enum sign_alg signing)
     rig->groups[0].tek_lifetime_s = TEK_S;
     rig->groups[0].kek_lifetime_s = KEK_S;
     rig->groups[0].retransmit_s = 1;
+    rig_opt_out_of_replay(&rig->groups[0]);
     /* With this entry a TEK rekey has padding in every dialect. Without any, both signed lengths are the same. */
     rig->groups[0].selectors[0].src.bits = rig->groups[0].selectors[0].dst.bits = 32;
     rig->config.listen.addr = at;

@@ -504,6 +504,13 @@ static inline void rig_reload(struct rig *rig)
     rig_settle(rig);
 }
 
+/* For third-party routers and clusters that follow this one. */
+static inline void rig_opt_out_of_replay(struct group_config *group)
+{
+    group->replay_window_ms = 0;
+    group->replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
+}
+
 static inline void rig_set_g1(struct rig *rig, const struct group_config *config)
 {
     rig->groups[0] = *config;

@@ -28,6 +28,9 @@ static struct rig *open_with(struct addr at, uint64_t seed, uint32_t life_s, uin
     rig->groups[0].tek_lifetime_s = life_s;
     rig->groups[0].retransmit_s = repeat_s;
     rig->groups[0].runway = 2;
+    const struct addr there = THERE;
+    if (addr_equal(&at, &there))
+        rig_opt_out_of_replay(&rig->groups[0]);
     rig->config.listen.addr = at;
     rig->config.upstreams = source;
     core_ready(rig->core, true);

@@ -213,8 +213,8 @@ check_dropped_and_reported() { # TEXT SET COPY...
 
 # set_replay on|off [SITE]: the site loses the first copy of the rekey.
 set_replay() {
-    local edit='s/replay = { window_ms = [0-9]*; }; //'
-    [ "$1" = off ] || edit="s/short_lifetimes/replay = { window_ms = $window_ms; }; &/"
+    local edit='s/window_ms = [0-9]*/window_ms = 0/'
+    [ "$1" = off ] || edit="s/window_ms = 0/window_ms = $window_ms/"
     [ $# = 1 ] || netlab_in wan nft "table ip loss { chain first { type filter hook forward priority 0;
         ip daddr 10.1.$((12 + $2)).2 udp sport 848 udp length > 300 limit rate 1/hour burst 1 packets counter drop; }; }"
     replay=$1
@@ -439,6 +439,7 @@ case_pause() {
         check "user site 3 only sends to a user site, and recovers" pause_and_resume 3 3to4v4
         check "user site 3 recovers with traffic in both directions" pause_and_resume 3 3to2v4 2to3v4
     fi
+    elapse 180000 # After a step forward, the check lags for this long.
     check "new recordings expire" copies_expire "${pairs[@]}" 2to1v4
 }
 
@@ -462,10 +463,10 @@ case_counter_ahead() {
     check "they stay healthy" not every 10 60 not all_healthy
     check "no packet is lost" lost_none
     stream_start 700
-    check "a counter close to its end causes a new TEK within a minute" new_tek 60 set_counter 1 0xe0000100
-    elapse 6000
-    check "no packet is lost" lost_none
-    check "recordings under the new TEK expire" copies_expire
+    check "site 1's counter is set close to its end" set_counter 1 0xf0000100
+    elapse 10000
+    check "no packet is lost, also at a site with replay_window" lost_none
+    check "recordings under its new SA expire" copies_expire
 }
 
 has_day_long_sa() { netlab_in gm1 ip -s xfrm state | grep -E 'expire add: .*hard 8[0-9]{4}\('; }
@@ -555,6 +556,7 @@ ksd_conf aes256-sha256 7200 259200
 acl "$permit6"
 delays $activation_s $activation_s
 sed -i 's|retransmit_s = 10;|retransmit_s = 2;|; s|short_lifetimes = false|short_lifetimes = true|; s|members = \[|& "10.1.16.0/24",|' "$lab/ksd1.conf"
+sed -i 's/short_lifetimes/replay = { window_ms = 0; }; &/' "$lab/ksd1.conf"
 echo 'cluster = { listen = "10.1.11.2"; priority = 100; };' >> "$lab/ksd1.conf"
 for site in 1 2 3 4; do
     netlab_gm_conf $site 10.1.11.2 10.1.12.2 10.1.21.2

@@ -50,7 +50,7 @@ netlab_stop gm1 USR2
 start_gm 1
 changes_to user 'the group.s anti-replay uses the IV format'
 check "the restart did not try the kernel" [ "$(log_count gm1 'xfrm.*selected')" = 1 ]
-edit 's/replay = { window_ms = 2000; }; //'
+edit 's/window_ms = 2000/window_ms = 0/'
 changes_to xfrm 'the kernel supports the policy'
 netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"

@@ -28,7 +28,7 @@ measure() { # on|off
     local to load rate name
     ksd_conf aes256-sha256
     acl "$permit6"
-    [ "$1" = off ] || sed -i 's/short_lifetimes/replay = { window_ms = 4000; }; &/' "$NETLAB_DIR/ksd1.conf"
+    [ "$1" = on ] || sed -i 's/short_lifetimes/replay = { window_ms = 0; }; &/' "$NETLAB_DIR/ksd1.conf"
     start_all 1 2
     if [ "$1" = on ]; then check "replay is on" is_time_based; else check "replay is off" not is_time_based; fi
     for to in "${addresses[@]}"; do

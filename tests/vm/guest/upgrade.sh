@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # upgrade.sh - two xfrm sites are upgraded from the previous release while their hosts and routers send over IPv4 and IPv6.
 # Site 1 reaches the key server, and site 2 does not. tests/vm/services/upgrade.sh covers dpkg and systemd.
+# A network that the previous release has set up is then upgraded as a whole, and must get anti-replay.
 . /suite/sites.sh
 # For "stream", sites 3 and 4 are routers 1 and 2 themselves. Their sockets are unbound.
 flows=({1to2,2to1,3to2,4to1}v{4,6})
@@ -107,4 +108,30 @@ for i in 1 2; do check "site $i: it registers when the key server returns" netla
 check "both sites switch to a new key" rolls 1
 check_traffic "registration and rekey"
 for i in 1 2; do check "site $i is healthy" healthy $i; done
+
+has_anti_replay() { agent "$1" show crypto gdoi | awk '/Anti-Replay.*Time Based/ { on = 1 } /Anti-Replay.*Disabled/ { off = 1 } END { exit off || !on }'; }
+status_says() { netlab_in ks1 ksctl status | grep "^G1 .*$1"; }
+for name in ksd1 gm1 gm2; do netlab_stop $name; done
+rm -rf "$NETLAB_DIR"/ks1.data/* "$NETLAB_DIR"/gm?.sock* "$NETLAB_DIR"/*.state
+netlab_start ksd1 ks1 /suite/ksd-released -c "$NETLAB_DIR/ksd1.conf"
+for i in 1 2; do
+    at gm$i 'xfrm state flush; xfrm policy flush'
+    run_agent /suite/gm-agent-released $i
+done
+for i in 1 2; do check "site $i: the release registers with the released server" netlab_wait 90 registered $i; done
+for address in "$(host 2)" fd00:2::10; do check "it carries traffic to $address" netlab_wait 10 reach h1 "$address"; done
+for counter in encrypted cleartext; do wan_packets $counter > /dev/null; done
+start_traffic 250
+netlab_stop ksd1
+netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
+check "the upgraded server waits for the agents" netlab_wait 90 status_says 'off: .* needs a newer agent'
+for i in 1 2; do
+    check "site $i has no anti-replay yet" not has_anti_replay $i
+    upgrade $i
+done
+check "the server logs that anti-replay starts" netlab_wait 300 log_at_least ksd1 KS_ANTI_REPLAY_ON 1
+check "status shows its window" netlab_wait 5 status_says ' 30 s$'
+elapse 60000
+for i in 1 2; do check "site $i has only keys with anti-replay" netlab_wait 60 has_anti_replay $i; done
+check_traffic "upgrade of the network"
 suite_end

@@ -254,6 +254,7 @@ static void draw_group_record(struct draw *d, struct group_record *r)
     *r = draw_group(d);
     extend_config(d, &r->config);
     r->delivery_kbps = coin(d) ? draw_u32(d) : 0;
+    r->default_replay = draw_below(d, DEFAULT_REPLAY_ON + 1);
     if (r->tek_count != 0 && coin(d))
         r->teks[0].replay = tek_replay_plan((enum replay_format)draw_below(d, REPLAY_IN_SEQUENCE + 1),
                                             REPLAY_SEQUENCE_WINDOW_MS_MIN + draw_below(d, 9000), 3600);
@@ -279,6 +280,7 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
     r->unverified_seq = coin(d) ? draw_u32(d) : 0;
     r->unverified_end_ms = r->unverified_seq != 0 ? draw_u64(d) : 0;
     r->old_credentials_ms = coin(d) ? draw_u64(d) : 0;
+    r->urgent_request = coin(d) ? draw_u32(d) : 0;
     r->corrected_ms = coin(d) ? draw_u64(d) : 0;
     for (size_t i = 0; i < r->schedule_count && r->corrected_ms != 0; i++)
         r->schedules[i].pause_ms = draw_u64(d);
@@ -294,6 +296,8 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
                                               .step_ms = draw_u64(d),
                                               .reject_ms = draw_u64(d),
                                               .done_ms = draw_u64(d)};
+    r->replacement.is_urgent = coin(d);
+    r->replacement.skips_silent = r->replacement.is_urgent && coin(d);
     for (size_t i = 0; i < r->replacement.withdrawn_count; i++)
         r->replacement.withdrawn[i] = draw_u32(d);
 }

@@ -14,6 +14,7 @@ static struct router {
     struct gm_env env;
     struct gm_reports reports;
     struct gm_keys keys;
+    struct time_notices notices;
     struct gm_paths paths;
     struct site site;
     struct path_plan plan;
@@ -42,7 +43,8 @@ static void start(struct router *r, size_t lan, size_t peer_lan)
     r->reports = (struct gm_reports){&r->env, .supported = true, .due_ms = TIME_NEVER};
     r->keys.teks =
         (struct tek_table){.entries = {{.tek.spi = SPI}}, .count = 1, .has_out = true, .out_spi = SPI};
-    r->paths = (struct gm_paths){&r->env, &r->reports, .keys = &r->keys};
+    r->notices = (struct time_notices){&r->env, .keys = &r->keys};
+    r->paths = (struct gm_paths){&r->env, &r->reports, &r->keys, .notices = &r->notices};
     r->site = (struct site){"router", {peer_at(lan).address}, .is_probing = true};
     r->plan = (struct path_plan){.count = 1, .peers = {peer_at(peer_lan)}};
     r->limit = FULL_LEN;

@@ -61,6 +61,7 @@ static struct world *member_in(int phase)
 static void each_event_leads_to_the_expected_phase_and_loses_no_registration(void **state)
 {
     (void)state;
+    static const struct time_check no_packets;
     for (enum agent_event_kind kind = 0; kind <= AGENT_EVENT_STOP; kind++)
         for (int before = GM_IDLE; before <= GM_STOPPED; before++) {
             struct world *w = member_in(before);
@@ -69,7 +70,7 @@ static void each_event_leads_to_the_expected_phase_and_loses_no_registration(voi
             if (before != GM_REGISTERING)
                 gm_schedule_request(&w->agent.schedule, GM_REASON_KEYS_EXPIRING, NULL);
             world_event(w, &(struct agent_event){kind, .datagram = bytes_of_text("noise"), .job = &stale_job,
-                                                 .why = "test", .moved = true});
+                                                 .why = "test", .time_check = &no_packets, .moved = true});
             assert_int_equal(w->agent.phase, expected != SAME ? expected : before);
             assert_int_equal(registration_active(&w->agent.ike.gdoi_attempt),
                              gm_phase_is_in_round(w->agent.phase));

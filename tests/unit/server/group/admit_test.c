@@ -26,9 +26,10 @@ static enum admit_result begin_at(struct rig *rig, enum peer_level level)
 static void only_old_agents_and_routers_under_anti_replay_are_refused(UNUSED void **state)
 {
     struct rig *rig = rig_ready();
+    assert_int_equal(begin_at(rig, PEER_FOREIGN), ADMIT_DENIED); /* It cannot end the default. */
     for (uint32_t window_ms = 0; window_ms <= 8000; window_ms += 8000) {
         rig->groups[0].replay_window_ms = window_ms;
-        rig->groups[0].replay_attribute = window_ms != 0 ? SAT_ATTR_REPLAY_DEFAULT : 0;
+        rig->groups[0].replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
         rig_reload(rig);
         for (unsigned level = PEER_FOREIGN; level <= PEER_LEVEL + 1; level++) {
             /* Release 0.5.0 announces level 7. */

@@ -6,7 +6,13 @@
 #include "proto/ike/informational.h"
 #include "tests/unit/server/group/network.h"
 
-enum { UNKNOWN_SPI = 0x7777 };
+enum { UNKNOWN_SPI = 0x7777, OFFLINE_MS = 15000 };
+
+/* With most members silent, only the timers end an eviction. */
+static void take_most_offline(struct network *n)
+{
+    n->sites[2].offline = n->sites[3].offline = true;
+}
 
 static void confirmations_end_a_reset_within_seconds(void **state)
 {
@@ -89,7 +95,7 @@ static void changes_of_primary_do_not_extend_the_deadline(void **state)
     (void)state;
     enum { CHANGES = 3, TERM_MS = 17000 };
     struct network *n = network_open(CLUSTER_LEVEL);
-    n->sites[3].offline = true;
+    take_most_offline(n);
     assert_ok(rig_rekey(n->rig));
     run(n, 1000);
     assert_true(rig_g1(n->rig)->pushing);
@@ -118,16 +124,64 @@ static void an_offline_member_delays_only_the_first_reset(void **state)
     assert_int_equal(schedule_rekeys(&n->rig->state, rig_wall(n->rig), &(struct rekey_due){0}, 1, &next_ms),
                      0);
     assert_true(next_ms > rig_wall(n->rig) + FAST_MS);
-    assert_in_range(await_cut_off(n, 1), 1000 * KEYS_RESET_S, DEADLINE_MS);
+    assert_in_range(await_cut_off(n, 1), 1, OFFLINE_MS - FAST_MS);
     assert_false(shares_a_key(n, &n->sites[0]));
     network_close(n);
+}
+
+static void an_eviction_skips_an_offline_member_when_it_is_expected_to(UNUSED void **state)
+{
+    for (int clears = 0; clears < 2; clears++) {
+        struct network *n = network_open(CLUSTER_LEVEL);
+        const struct command clear = {.type = CMD_KEYS_ASKED,
+                                      .time_ms = rig_wall(n->rig),
+                                      .u.keys_asked = {rig_g1(n->rig)->record.id, .kind = REQUEST_RESET}};
+        events_mark();
+        n->sites[3].offline = true;
+        if (clears)
+            rig_apply(n->rig, &clear, NULL, NULL);
+        else
+            remove_site(n, 0);
+        const struct eviction_progress p = progress(n);
+        const uint64_t expected_ms = replacement_expected_ms(rig_g1(n->rig), &p, false, rig_wall(n->rig));
+        assert_in_range(expected_ms - rig_wall(n->rig), FAST_MS, OFFLINE_MS);
+        assert_in_range(await_cut_off(n, 3), FAST_MS, OFFLINE_MS);
+        assert_true(rig_wall(n->rig) <= expected_ms);
+        assert_int_equal(events_since(KS_MEMBERS_SKIPPED), 1);
+        network_close(n);
+    }
+}
+
+static void a_member_that_has_long_been_silent_is_skipped_at_once(UNUSED void **state)
+{
+    struct network *n = network_open(CLUSTER_LEVEL);
+    take_most_offline(n);
+    run(n, UINT64_C(1000) * 4 * REPORT_INTERVAL_S);
+    remove_site(n, 0);
+    assert_in_range(await_cut_off(n, 0), 1, FAST_MS);
+    network_close(n);
+}
+
+static void other_replacements_and_older_clusters_wait_for_an_offline_member(UNUSED void **state)
+{
+    for (int is_older = 0; is_older < 2; is_older++) {
+        struct network *n = network_open(URGENT_EVICTION_LEVEL - is_older);
+        const struct command reset = {
+            .type = CMD_KEYS_ASKED,
+            .time_ms = rig_wall(n->rig),
+            .u.keys_asked = {rig_g1(n->rig)->record.id, REQUEST_RESET, .repairs_time = !is_older}};
+        n->sites[3].offline = true;
+        rig_apply(n->rig, &reset, NULL, NULL);
+        assert_in_range(await_cut_off(n, 3), 1000 * KEYS_RESET_S, DEADLINE_MS);
+        network_close(n);
+    }
 }
 
 static void the_timers_keep_the_deadline(void **state)
 {
     (void)state;
     struct network *n = network_open(CLUSTER_LEVEL);
-    n->sites[3].offline = true;
+    take_most_offline(n);
     remove_site(n, 0);
     uint64_t deadline_ms = progress(n).deadline_ms;
     assert_in_range(await_cut_off(n, 0), 1000 * KEYS_RESET_S, DEADLINE_MS);
@@ -158,7 +212,7 @@ static void a_dialect_changes_neither_traffic_nor_the_deadline(void **state)
     for (size_t i = 0; i < AGENTS; i++)
         assert_int_equal(n->sites[i].agent.keys.teks.out_spi, t.newest->spi);
     run(n, 30000);
-    n->sites[3].offline = true;
+    take_most_offline(n);
     remove_site(n, 0);
     uint64_t deadline_ms = progress(n).deadline_ms;
     assert_in_range(await_cut_off(n, 0), 1000 * KEYS_RESET_S, DEADLINE_MS);
@@ -260,7 +314,7 @@ static void the_timers_also_end_unknown_teks(void **state)
     (void)state;
     struct network *n = network_open(CLUSTER_LEVEL);
     give_unknown_tek(n);
-    n->sites[3].offline = true;
+    take_most_offline(n);
     remove_site(n, 0);
     assert_in_range(await_cut_off(n, 0), 1000 * KEYS_RESET_S, DEADLINE_MS);
     run(n, FAST_MS);
@@ -461,6 +515,9 @@ int main(void)
         cmocka_unit_test(a_restarted_server_continues_from_the_committed_step),
         cmocka_unit_test(changes_of_primary_do_not_extend_the_deadline),
         cmocka_unit_test(an_offline_member_delays_only_the_first_reset),
+        cmocka_unit_test(an_eviction_skips_an_offline_member_when_it_is_expected_to),
+        cmocka_unit_test(a_member_that_has_long_been_silent_is_skipped_at_once),
+        cmocka_unit_test(other_replacements_and_older_clusters_wait_for_an_offline_member),
         cmocka_unit_test(the_timers_keep_the_deadline),
         cmocka_unit_test(a_dialect_changes_neither_traffic_nor_the_deadline),
         cmocka_unit_test(a_member_that_missed_the_deletion_catches_up),

@@ -329,6 +329,8 @@ static void keys_are_expiring_if_they_outlive_the_kek(void **state)
     (void)state;
     static struct rig_member router, removed;
     struct rig *rig = rig_ready_at(CLUSTER_LEVEL);
+    rig_opt_out_of_replay(&rig->groups[0]);
+    rig_reload(rig);
     uint64_t kek_ms = kek_end_ms(&rig_g1(rig)->record.kek);
     pass_until(rig, kek_ms - 3 * (uint64_t)DEADLINE_MS);
     register_router(rig, &router);

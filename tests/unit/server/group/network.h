@@ -148,17 +148,20 @@ static inline void register_router(struct rig *rig, struct rig_member *router)
 }
 
 /* The caller may change the configurations before network_start(). */
-static inline struct network *network_new(uint32_t level)
+static inline struct network *network_around(struct rig *rig)
 {
     struct network *n = calloc(1, sizeof(*n));
     assert_non_null(n);
-    struct rig *rig = n->rig = rig_ready_at(level);
+    n->rig = rig;
+    core_ready(rig->core, true);
+    rig_pass(rig, 2000);
     for (size_t i = 0; i < AGENTS; i++) {
         struct gm_config *c = &n->sites[i].config;
         *c = (struct gm_config){.group = identity_from_number(3333),
                                 .local = {addr_v4(10, 1, 14, (uint8_t)(2 + i)), 848},
                                 .servers = {rig->config.listen},
                                 .server_count = 1,
+                                .datapath.time_attribute = SAT_ATTR_REPLAY_DEFAULT,
                                 .reregister_before_s = 60,
                                 .retry_first_s = 2,
                                 .retry_max_s = 60,
@@ -169,6 +172,14 @@ static inline struct network *network_new(uint32_t level)
         c->ike.lifetime_s = 86400;
     }
     return n;
+}
+
+static inline struct network *network_new(uint32_t level)
+{
+    struct rig *rig = rig_new_at(level);
+    if (level >= DEFAULT_REPLAY_LEVEL) /* Some tests add a third-party router. */
+        rig_opt_out_of_replay(&rig->groups[0]);
+    return network_around(rig);
 }
 
 static inline struct network *network_start(struct network *n)

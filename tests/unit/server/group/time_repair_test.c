@@ -15,6 +15,7 @@ enum {
     PROBE_MS = 2000,
     WINDOW_MS = 5000,
     CONVERGED_MS = 40000,
+    LAG_MS = 180000,
     HOUR_MS = 3600000,
     CAPTURE_MAX = 4096,
     CAPTURE_LEN = 160,
@@ -29,6 +30,9 @@ struct test_site {
     uint64_t mono_ms, wake_ms;
     uint64_t deaf_until_ms; /* Datagrams from the server are lost until then. */
     bool is_mute;           /* Datagrams to the server are lost. */
+    struct test_site *sibling; /* another router of its site, to which the WAN delivers its time notices */
+    uint8_t site_notice[SITE_NOTICE_LEN]; /* the latest that it has broadcast */
+    uint64_t lag_end_ms;
     unsigned starts;        /* without a state file */
 };
 
@@ -60,6 +64,25 @@ static uint64_t site_clock(void *context)
     return ((const struct test_site *)context)->mono_ms;
 }
 
+/* All sites have the same addresses, so every other one receives a notice, unless it has a sibling. */
+static void send_notices(struct network *n, struct test_site *from, const struct probe_round *round)
+{
+    uint8_t clear[PROBE_LEN_MAX], sealed[CAP], out[CAP];
+    for (const struct probe *probe = round->requests; probe < round->requests + round->request_count;
+         probe++) {
+        const struct ip_packet packet = probe_packet_encode(clear, &probe->fallback_source, probe);
+        struct esp_packet esp = {.out = sealed, .cap = sizeof(sealed)};
+        assert_ok(esp_path_seal_probe(&from->path, &packet, &esp));
+        for (struct test_site *to = n->sites; to < n->sites + SITES; to++) {
+            esp_path_tick(&to->path);
+            if (to != from && to->sibling == NULL)
+                assert_int_not_equal(esp_path_decapsulate(&to->path, (struct bytes){sealed, esp.len}, out,
+                                                          CAP, &(size_t){}, &(struct esp_note){}),
+                                     ESP_TO_LAN);
+        }
+    }
+}
+
 static void step(struct network *n, struct test_site *site, struct agent_event event)
 {
     static struct agent_effects effects;
@@ -70,6 +93,10 @@ static void step(struct network *n, struct test_site *site, struct agent_event e
         agent_step(&site->agent, &event, site->mono_ms, &effects);
         for (size_t i = 0; i < effects.send_count && !n->server_paused && !site->is_mute; i++)
             rig_in(n->rig, &site->config.local, (struct bytes){effects.sends[i].data, effects.sends[i].len});
+        if (effects.has_site_notice)
+            memcpy(site->site_notice, effects.site_notice, SITE_NOTICE_LEN);
+        if (effects.probes != NULL)
+            send_notices(n, site, effects.probes);
         if (effects.compute) {
             job = effects.job;
             mm_job_run(&job);
@@ -114,14 +141,13 @@ static void restart(struct network *n, struct test_site *site)
 /* As the event loop does. */
 static void watch_time(struct network *n, struct test_site *site)
 {
-    struct datapath_replay replay = {0};
     if (site->agent.time.window_ms == 0)
         return;
+    step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIME_SAMPLE, .time_check = &site->path.time});
     const unsigned doubts =
         time_watch_sample(&site->watch, site->path.counters, &site->path.time, &site->clock);
     if (doubts != 0)
         step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIME_IN_DOUBT, .doubts = doubts});
-    esp_path_read_lead(&site->path, site->mono_ms, &replay);
 }
 
 static void tick(struct network *n, uint64_t ms)
@@ -134,6 +160,10 @@ static void tick(struct network *n, uint64_t ms)
         site->mono_ms += ms;
         if (site->mono_ms % TIME_WATCH_MS < ms)
             watch_time(n, site);
+        if (site->sibling != NULL)
+            step(n, site,
+                 (struct agent_event){.kind = AGENT_EVENT_SITE_NOTICE,
+                                      .datagram = BYTES_OF(site->sibling->site_notice)});
         if (site->wake_ms <= site->mono_ms)
             step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIMER});
         while (!n->server_paused) {
@@ -195,12 +225,14 @@ static void send_to_all(struct network *n, size_t from)
     }
 }
 
-/* A packet is in the window for twice its length at most, and a clock that is ahead runs slower. */
+/* A packet is in the window for twice its length at most, and a clock that is ahead runs slower. After a step
+ * forward, the check of the sequence format lags for LAG_MS. */
 static void replay_old_packets(struct network *n)
 {
     for (const struct capture *capture = n->captures; capture < n->captures + n->capture_count; capture++) {
         size_t to = draw(n, SITES);
         if (capture->accepted_by[to] == n->sites[to].starts &&
+            n->sites[to].mono_ms >= n->sites[to].lag_end_ms &&
             n->sites[to].mono_ms > capture->accepted_ms[to] + 2 * WINDOW_MS * 8 / 7 &&
             receives(n, &n->sites[to], capture, false))
             fail_msg("seed %llu: site %zu accepts a packet again", (unsigned long long)n->seed, to);
@@ -324,6 +356,8 @@ static void members_converge_after_any_clock_fault(void **state)
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         struct network *n = network_open(seed);
         disturb(n);
+        for (size_t i = 0; i < SITES && seed % 2 == 0; i++)
+            n->sites[i].lag_end_ms = n->sites[i].mono_ms + (2 * CONVERGED_MS) + LAG_MS;
         run(n, PROBE_MS * draw(n, 3));
         for (size_t i = 0; i < SITES; i++)
             if (draw(n, 2) == 0)
@@ -332,6 +366,8 @@ static void members_converge_after_any_clock_fault(void **state)
         assert_all_talk(n, 10000);
         restart(n, &n->sites[draw(n, SITES)]);
         run(n, CONVERGED_MS);
+        assert_all_talk(n, 10000);
+        idle(n, LAG_MS);
         assert_all_talk(n, 10000);
         network_close(n);
     }
@@ -346,7 +382,7 @@ static void members_that_keep_running_lose_nothing_to_a_pause(void **state)
             pause_server(n, 15000);
             step(n, &n->sites[round], (struct agent_event){.kind = AGENT_EVENT_REPORT});
             assert_all_talk(n, 40000);
-            assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], round + 1);
+            assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], seed % 2 == 0 ? 0 : round + 1);
         }
         restart(n, &n->sites[0]);
         idle(n, TICK_MS);
@@ -398,7 +434,7 @@ static void a_paused_member_is_heard_again_within_seconds(void **state)
 static void set_window(struct network *n, uint32_t window_ms)
 {
     n->rig->groups[0].replay_window_ms = window_ms;
-    n->rig->groups[0].replay_attribute = window_ms != 0 ? SAT_ATTR_REPLAY_DEFAULT : 0;
+    n->rig->groups[0].replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
     rig_reload(n->rig);
 }
 
@@ -438,20 +474,78 @@ static void changing_the_setting_loses_no_packet(void **state)
     }
 }
 
-static void a_member_that_uses_up_its_numbers_gets_a_new_key_each_time(void **state)
+static void a_member_that_uses_up_its_numbers_keeps_its_key(void **state)
 {
     (void)state;
     struct network *n = network_open(0);
     struct test_site *site = &n->sites[1];
-    for (unsigned round = 1; round <= 2; round++) {
-        const uint32_t spi = site->agent.keys.teks.out_spi;
-        site->path.sas[site->path.out].timed_seq = REPLAY_SEQUENCE_END;
-        talk_without_copies(n, 40000);
-        assert_int_not_equal(site->agent.keys.teks.out_spi, spi);
-        assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], round);
-        idle(n, 300000);
-    }
+    site->path.sas[site->path.out].timed_seq = UINT32_MAX - 10;
+    talk_without_copies(n, 40000);
+    assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], 0);
     network_close(n);
+}
+
+static void pause_first_site(struct network *n, uint64_t ms)
+{
+    for (size_t i = 1; i < SITES; i++)
+        n->sites[i].mono_ms += ms;
+}
+
+static void a_notice_corrects_a_paused_member_without_a_server(UNUSED void **state)
+{
+    for (int has_sibling = 0; has_sibling < 2; has_sibling++) {
+        struct network *n = network_open(0);
+        n->server_paused = true;
+        n->sites[0].sibling = has_sibling ? &n->sites[1] : NULL;
+        pause_first_site(n, 300000);
+        events_mark();
+        for (uint64_t ms = 0; ms < 20000; ms += TICK_MS) {
+            tick(n, TICK_MS);
+            send_to_all(n, 0);
+        }
+        assert_in_range(n->lost[0][2], 1, 3000 / TICK_MS);
+        assert_int_equal(events_since(GM_TIME_NOTICE), 1);
+        network_close(n);
+    }
+}
+
+static void an_altered_site_notice_is_ignored(UNUSED void **state)
+{
+    struct network *n = network_open(0);
+    struct test_site *site = &n->sites[0];
+    uint8_t frame[SITE_NOTICE_LEN];
+    n->server_paused = true;
+    pause_first_site(n, 300000);
+    time_check_note_notice(&n->sites[1].path.time, site->agent.keys.teks.out_spi, 1);
+    watch_time(n, &n->sites[1]);
+    events_mark();
+    for (size_t bit = 0; bit <= 8 * sizeof(frame); bit++) {
+        assert_int_equal(events_since(GM_TIME_NOTICE), 0);
+        memcpy(frame, n->sites[1].site_notice, sizeof(frame));
+        if (bit < 8 * sizeof(frame))
+            frame[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_SITE_NOTICE, .datagram = {frame, bit / 9}});
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_SITE_NOTICE, .datagram = BYTES_OF(frame)});
+    }
+    assert_int_equal(events_since(GM_TIME_NOTICE), 1);
+    network_close(n);
+}
+
+static void a_notice_moves_neither_a_later_key_nor_a_nonce(UNUSED void **state)
+{
+    for (uint64_t is_gcm = 0; is_gcm < 2; is_gcm++) {
+        struct network *n = network_open(is_gcm);
+        struct test_site *site = &n->sites[0];
+        const struct tek_entry *teks = site->agent.keys.teks.entries;
+        assert_ok(rig_rekey(n->rig));
+        idle(n, 1000);
+        assert_int_equal(site->agent.keys.teks.count, 2);
+        time_check_note_notice(&site->path.time, teks[0].tek.spi, 1000);
+        watch_time(n, site);
+        assert_int_equal(gm_time_under_key_us(&site->agent.time, teks[0].tek.spi) >= 1000000000, !is_gcm);
+        assert_true(gm_time_under_key_us(&site->agent.time, teks[1].tek.spi) < 100000000);
+        network_close(n);
+    }
 }
 
 static void drift_needs_no_rekey(void **state)
@@ -528,7 +622,7 @@ static void a_lying_member_causes_one_replacement_and_moves_no_clock(void **stat
 static void a_lead_that_is_not_repaired_is_reported(void **state)
 {
     (void)state;
-    struct network *n = network_open(0);
+    struct network *n = network_open(1); /* In the sequence format, a lead is no fault. */
     struct identity id = identity_from_addr(&n->sites[0].config.local.addr);
     for (int round = 0; round < 2; round++) {
         n->sites[0].mono_ms += 30000;
@@ -547,7 +641,10 @@ int main(void)
         cmocka_unit_test(a_restart_does_not_reopen_the_window),
         cmocka_unit_test(a_paused_member_is_heard_again_within_seconds),
         cmocka_unit_test(changing_the_setting_loses_no_packet),
-        cmocka_unit_test(a_member_that_uses_up_its_numbers_gets_a_new_key_each_time),
+        cmocka_unit_test(a_member_that_uses_up_its_numbers_keeps_its_key),
+        cmocka_unit_test(a_notice_corrects_a_paused_member_without_a_server),
+        cmocka_unit_test(an_altered_site_notice_is_ignored),
+        cmocka_unit_test(a_notice_moves_neither_a_later_key_nor_a_nonce),
         cmocka_unit_test(drift_needs_no_rekey),
         cmocka_unit_test(a_retransmitted_rekey_is_installed_before_others_send_with_it),
         cmocka_unit_test(a_lying_member_causes_one_replacement_and_moves_no_clock),

@@ -621,6 +621,8 @@ static void eight_bit_sender_ids_cause_a_warning(void **state)
     struct policy_input input = {.verb = POLICY_PATCH, .group = "G1", .dry_run = true};
     expect_reply(send_input(rig, input, "{'tek': {'transform': 'aes256-gcm16', 'sid_bits': 8}}"), 200,
                  "can interrupt traffic. Use 16");
+    expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'replay': {'window_ms': 0}}"), 200,
+                 "off, was default");
     expect_reply(send_input(rig, input, "{'tek': {'transform': 'aes256-gcm16', 'sid_bits': 12}}"), 200,
                  "\"findings\": []");
     expect_reply(send_input(rig, input, "{'tek': {'transform': 'aes256-gcm16', 'sid_bits': 16}}"), 200,
@@ -655,9 +657,46 @@ static void a_new_group_gets_a_reserve_unless_it_sets_a_timer_or_serves_routers(
     rig_free(rig);
 }
 
+static void only_an_explicit_setting_turns_anti_replay_off(UNUSED void **state)
+{
+    static const char file[] = "{'revision': %llu, 'groups': [{'name': 'G1', 'identity': 3333, "
+                               "'server_address': '10.1.11.2', 'policy': [{}]%s}]}";
+    static const struct {
+        const char *patch, *in_file; /* one of them */
+        uint32_t window_ms;
+        const char *reply;
+    } steps[] = {
+        {NULL, "", 30000, ""},
+        {"{'tek': {'transform': 'aes256-gcm16', 'sid_bits': 12}}", NULL, 0, "no anti-replay by default"},
+        {NULL, "", 30000, ""},
+        {NULL, ", 'replay': {'window_ms': 60000}", 60000, "60000, was default"},
+        {NULL, "", 60000, ""},
+        {"{'replay': {'window_ms': 0}}", NULL, 0, "off, was 60000"},
+        {"{'tek': {'runway': 1}}", NULL, 0, ""},
+        {NULL, "", 0, ""},
+        {"{'replay': null}", NULL, 30000, "default, was off"},
+        {"{'legacy': true}", NULL, 0, "no anti-replay by default"},
+        {NULL, ", 'replay': {'window_ms': 5000}", 5000, ""},
+        {NULL, ", 'profile': 'routers'", 0, ""},
+    };
+    struct rig *rig = bootstrap();
+    char body[256];
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+        const bool is_patch = steps[i].patch != NULL;
+        snprintf(body, sizeof(body), file, (unsigned long long)ks_revision_now(&rig->state),
+                 is_patch ? "" : steps[i].in_file);
+        expect_reply(is_patch ? send_request(rig, POLICY_PATCH, "G1", steps[i].patch)
+                              : send_request(rig, POLICY_PUT, "", body),
+                     200, steps[i].reply);
+        assert_int_equal(group_replay_window_ms(&rig_g1(rig)->record), steps[i].window_ms);
+    }
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_an_explicit_setting_turns_anti_replay_off),
         cmocka_unit_test(a_new_group_gets_a_reserve_unless_it_sets_a_timer_or_serves_routers),
         cmocka_unit_test(the_shown_policy_has_no_secrets_and_can_be_submitted_unchanged),
         cmocka_unit_test(special_characters_in_secrets_are_preserved),
