@@ -54,8 +54,9 @@ static void add_time(FILE *f, const struct status_view *view)
     if (view->replay.lead_us != 0)
         fprintf(f, "Outbound sequence numbers are %.2f secs ahead\n", (double)view->replay.lead_us / 1e6);
     if (gm_time_lead_us(&view->agent->time) != 0)
-        fprintf(f, "The current TEK is %.2f secs ahead of the key server; waiting for a new TEK\n",
-                (double)gm_time_lead_us(&view->agent->time) / 1e6);
+        fprintf(f, "The current TEK is %.2f secs ahead of the key server%s\n",
+                (double)gm_time_lead_us(&view->agent->time) / 1e6,
+                gm_time_for_report(&view->agent->time).needs_key ? "; waiting for a new TEK" : "");
     fprintf(f, "\n");
     fprintf(f, "TBAR Error History (sampled at %dpak/min):\n", TIME_SAMPLES_PER_MINUTE);
     if (time->history_count == 0)
