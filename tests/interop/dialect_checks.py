@@ -440,8 +440,9 @@ def run(lab: Lab, rng: random.Random, dialects: list[Dialect], with_faults: bool
     for variant, follower in zip(refused, refusing):
         check_agent_refusal(lab, variant)
         follower.check_refusal()
-    defaults = [("default settings", RFC, ""), ("routers profile", RFC, 'profile = "routers";')]
-    defaults.append(("a phase 1 offer of 7 kB", frozenset([LONG_OFFER]), ""))
+    no_replay = "replay = { window_ms = 0; };"
+    defaults = [("default settings without anti-replay", RFC, no_replay), ("routers profile", RFC, 'profile = "routers";')]
+    defaults.append(("a phase 1 offer of 7 kB", frozenset([LONG_OFFER]), no_replay))
     explicit = f"kek = {{ lifetime_s = {KEK_LIFETIME}; ack = \"none\"; }}; dialect = {{ {' '.join(f'{name} = true;' for name in SETTINGS)} }};"
     check_imitation(lab, [*defaults, ("all settings without a profile", frozenset(SETTINGS), explicit)] + [case for case in printed if case[2]])
 

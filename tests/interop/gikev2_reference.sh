@@ -28,14 +28,14 @@ ike = { nat_traversal = true; half_open_max = 100; ppk = ( { id = "reference"; s
 signing = { algorithm = "ecdsa256"; };
 psk = ( { peer = "10.7.0.0/25"; secret_file = "$NETLAB_DIR/psk"; }, { peer = "10.1.13.2"; secret_file = "$NETLAB_DIR/psk"; } );
 groups = (
-$(group BOTH 3333 aes256-sha256 'protocol = "both";'),
+$(group BOTH 3333 aes256-sha256 'protocol = "both"; replay = { window_ms = 0; };'),
 $(group SECOND 2 aes256-gcm16 'protocol = "gikev2";'),
 $(group GDOI 3 aes256-sha256 ''),
 $(group PPK 4 aes256-gcm16 'protocol = "gikev2"; require_ppk = true;'),
 $(group MULTICAST 5 aes256-gcm16 'protocol = "both";' 'transport = "multicast"; address = "239.1.1.1";'),
 $(group LARGE 6 aes256-gcm16 'protocol = "gikev2";' 'transport = "multicast"; address = "239.1.1.2";' "$many_selectors"),
 $(group NAT 7 aes256-gcm16 'protocol = "gikev2";'),
-$(group HUGE 9 aes256-sha256 'protocol = "gikev2";' '' "$ipv6_selectors"),
+$(group HUGE 9 aes256-sha256 'protocol = "gikev2"; replay = { window_ms = 0; };' '' "$ipv6_selectors"),
 $(group TWINS 10 aes256-gcm16 'protocol = "gikev2";'),
 $(group ROLES 11 aes256-gcm16 'protocol = "gikev2";'),
 $(group RESET 12 aes256-gcm16 'protocol = "gikev2";' 'transport = "multicast"; address = "239.1.1.3";'),

@@ -38,7 +38,7 @@ streams() { # BEGIN|END: from each site to the two others
 NETLAB_QUICK=1
 netlab_up 3 4
 netlab_psk > /dev/null
-NETLAB_CROWD='10.1.11.2", "10.1.12.2", "10.1.21.2' netlab_ksd_conf 4 aes256-sha256 $life
+NETLAB_GROUP='replay = { window_ms = 0; };' NETLAB_CROWD='10.1.11.2", "10.1.12.2", "10.1.21.2' netlab_ksd_conf 4 aes256-sha256 $life
 sed -i "s/10\.1\.14\.2/$old/" "$NETLAB_DIR/ksd4.conf"
 netlab_start ksd4 ks4 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd4.conf"
 require "the other key server is ready" netlab_wait 30 netlab_api 4 /readyz

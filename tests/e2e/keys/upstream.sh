@@ -15,7 +15,7 @@ spi_there() { netlab_api 1 /v1/groups/G1/policy | jq -r '.teks[0].spi'; }
 
 netlab_up 1 2
 netlab_psk > /dev/null
-netlab_ksd_conf 1
+NETLAB_GROUP='replay = { window_ms = 0; };' netlab_ksd_conf 1
 netlab_ksd_conf 2
 for n in 1 2; do netlab_start ksd$n ks$n "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$n.conf"; done
 check "the other key server is ready" netlab_wait 30 netlab_api 1 /readyz
