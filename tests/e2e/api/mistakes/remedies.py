@@ -78,6 +78,5 @@ GROUP_NUMBER = Remedy(r"group\.identity = (\d+)|ksctl show groups", _correct_gro
 GROUP_SETTINGS = Remedy(r'\b(profile|protocol|(?:kek|dialect|replay)\.\w+) = ("\w+"|\w+)', _set_in_group)
 SERVER_SETTING = Remedy(r"\b(ike)\.(\w+ = \w+)", _set_on_servers)
 AGENT_SETTING = Remedy(r"(\w+ = \w+) in gm-agent\.conf", lambda scene, match: scene.subject.edit(r"\Z", f"{match[1]};\n"))
-DISABLE_ANTI_REPLAY = Remedy(r"(replay\.\w+ = )|(remove|delete) [^.]*replay",
-                             lambda scene, match: _set_in_group(scene, match) if match[1] else scene.set_group(replay=None))
+DISABLE_ANTI_REPLAY = Remedy(r"(replay\.window_ms) = (0)", _set_in_group)
 ALLOW_GDOI = manual(r"UDP (port )?848", Scene.repair_wan)
