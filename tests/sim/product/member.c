@@ -154,7 +154,8 @@ void member_init(struct sim *sim, int index)
     c->datapath.backend = GM_BACKEND_NONE;
     if (settings_are(SETTINGS_VARIED)) {
         c->ike.lifetime_s = 600;
-        c->datapath.time_attribute = sim->group.replay_attribute;
+        if (sim->group.replay_attribute != 0)
+            c->datapath.time_attribute = sim->group.replay_attribute;
     }
     if (sim_has_lab_timers(sim)) {
         settings_note("agent timers", "short");

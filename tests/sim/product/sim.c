@@ -251,6 +251,9 @@ static void make_group(struct sim *sim)
     sim->group.server_addr = addr_v4(10, 1, 11, 2);
     if (settings_are(SETTINGS_VARIED))
         vary_group(sim);
+    /* The operator of a group with third-party routers (member.c) opts out of the default anti-replay. */
+    if (sim->op != NULL && !settings_are(SETTINGS_SHIPPED) && sim->group.replay_window_ms == 0)
+        sim->group.replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
     if (sim_has_lab_timers(sim))
         use_lab_timers(sim);
     for (size_t i = 0; i < sizeof(raw); i++)
