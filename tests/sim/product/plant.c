@@ -84,6 +84,7 @@ static const struct {
     [PLANT_FALSE_NO_KEY] = {"false-no-key", "no false alarm", BY_OUTAGE},
     [PLANT_STILL_HEALTHY] = {"still-healthy", "no missed failure", BY_OUTAGE},
     [PLANT_LOSSY_RETURN] = {"lossy-return", "no lost traffic", BY_OUTAGE},
+    [PLANT_IGNORED_NOTICE] = {"ignored-notice", "time notice", BY_OUTAGE},
     [PLANT_UNNOTICED_PAUSE] = {"unnoticed-pause", "reserve", BY_OUTAGE},
     /* These need --revocation; see revocation/. */
     [PLANT_NEW_FILE] = {"new-file", "stays out", BY_REVOCATION},

@@ -84,10 +84,9 @@ struct branch {
 
     /* What its data path was told: */
     struct known_tek *accepts[TEK_TABLE_MAX], *sends;
-    uint64_t lead_us[TEK_TABLE_MAX]; /* of the pseudotime under each accepted key, over the clock */
     size_t accept_count;
-    struct group_clock clock;
-    uint32_t window_ms;
+
+    uint64_t late_ms[SIM_MEMBER_MAX]; /* since when it has dropped each sender as late; 0: it does not */
 };
 
 struct backup_copy {
@@ -113,6 +112,7 @@ struct estate {
     unsigned unseen_resets;          /* Justified resets that no member has noticed yet. */
     uint64_t frozen_until_ms;        /* The clocks of all servers are stopped until then. */
     unsigned sid_bits;               /* 0 with AES-CBC */
+    bool has_default_replay;
     bool had_power_cut;              /* Too few servers kept their power to vouch for the history. */
     uint64_t loss_allowed_ms;        /* what remains of SHORT_SID_LOSS_MS */
     void (*on_reconfigured)(struct estate *estate, int leader); /* may be NULL */

@@ -1,7 +1,6 @@
 /* oracle_keys.c - members talk, never return to a predecessor, and reopen no replay window and no nonce.
  * Every member sends one packet to every other member each second. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "tests/sim/product/one_cluster/estate.h"
 
@@ -99,39 +98,34 @@ void keys_installed(struct branch *b, const struct datapath_state *state)
     }
     for (b->accept_count = 0; b->accept_count < state->in_count; b->accept_count++)
         b->accepts[b->accept_count] = teks[b->accept_count];
-    memcpy(b->lead_us, state->in_lead_us, sizeof(b->lead_us));
     bool sends = state->out != NULL && (!counts || state->sid_count > 0);
     b->sends = sends ? known_tek(b->estate, state->out->spi) : NULL;
     for (size_t i = 0; counts && i < state->sid_count; i++)
         check_sender_id(b, state->out->spi, state->sids[i]);
-    b->clock = state->clock;
-    b->window_ms =
-        state->clock.set && state->in_count != 0 ? state->in[state->in_count - 1]->replay.window_ms : 0;
+    if (b->estate->has_default_replay)
+        replay_expect_default(&b->host);
     sim_trace(b->host.sim, "member %d: sends with %08x of the clusters %#x, accepts %zu keys", b->index,
               sends ? b->sends->spi : 0, sends ? b->sends->clusters : 0, b->accept_count);
 }
 
-static uint64_t pseudotime_us(const struct branch *b, const struct known_tek *tek)
+static uint32_t window_ms(const struct branch *b, const struct known_tek *tek)
 {
-    uint64_t us = group_clock_us(&b->clock, host_mono_ms(&b->host));
-    for (size_t i = 0; i < b->accept_count; i++)
-        us += b->accepts[i] == tek ? b->lead_us[i] : 0;
-    return us;
+    return b->host.replay.clock.set ? replay_terms(&b->host, tek->spi)->window_ms : 0;
 }
 
 static struct sent_packet next_packet(const struct branch *b)
 {
-    return (struct sent_packet){b->sends, pseudotime_us(b, b->sends)};
+    return (struct sent_packet){b->sends, replay_time_us(&b->host, b->sends->spi)};
 }
 
 static long long skew_ms(const struct branch *to, struct sent_packet packet)
 {
-    return (long long)(packet.pseudotime_us - pseudotime_us(to, packet.tek)) / 1000;
+    return (long long)(packet.pseudotime_us - replay_time_us(&to->host, packet.tek->spi)) / 1000;
 }
 
 static bool is_in_window(const struct branch *to, struct sent_packet packet)
 {
-    return to->window_ms == 0 || llabs(skew_ms(to, packet)) <= to->window_ms;
+    return replay_passes(&to->host, packet.tek->spi, packet.pseudotime_us);
 }
 
 /* Nothing records how far the clock had got, so a member cannot learn afterwards of a pause that it had not noticed.
@@ -141,20 +135,20 @@ void keys_lose_power(const struct branch *b)
     for (size_t i = 0; i < b->estate->tek_count; i++)
         b->estate->teks[i].latest_us[b->index] = 0;
     for (size_t i = 0; i < b->accept_count; i++)
-        b->accepts[i]->kept_lead_us[b->index] = b->lead_us[i];
+        b->accepts[i]->kept_lead_us[b->index] = b->host.replay.keys[i].lead_us;
 }
 
 /* An attacker has recorded every packet, and replays all of them all the time. */
 static void check_replay(const struct branch *b, struct known_tek *tek)
 {
     struct estate *e = b->estate;
-    uint64_t *latest_us = &tek->latest_us[b->index], now_us = pseudotime_us(b, tek);
+    uint64_t *latest_us = &tek->latest_us[b->index], now_us = replay_checked_time_us(&b->host, tek->spi);
     if (now_us + REPLAY_SLACK_US >= *latest_us) {
         *latest_us = now_us > *latest_us ? now_us : *latest_us;
         return;
     }
     for (const struct sent_packet *p = e->packets; p < e->packets + e->packet_count; p++) {
-        bool has_left = p->pseudotime_us + 1000 * (uint64_t)b->window_ms + REPLAY_SLACK_US < *latest_us;
+        bool has_left = p->pseudotime_us + 1000 * (uint64_t)window_ms(b, tek) + REPLAY_SLACK_US < *latest_us;
         EXPECT(e, "replay", p->tek != tek || !has_left || !is_in_window(b, *p),
                "member %d accepts a packet under key %08x that had left its window: its pseudotime went back "
                "by %llu ms",
@@ -198,27 +192,41 @@ unsigned keys_untimely(const struct branch *to)
     return set;
 }
 
-/* The data path reports packets with an unknown SPI, and those that are outside the replay window. */
-static void report_drops(struct estate *e, struct branch *to)
+static bool hears(const struct branch *to, const struct branch *from)
+{
+    return branch_is_active(to) && branch_is_active(from) && from->sends != NULL &&
+           !net_is_cut(to->host.sim, sim_member_end(from->index), sim_member_end(to->index));
+}
+
+/* The data path reports packets with an unknown SPI. */
+static void report_unknown_spi(struct estate *e, struct branch *to)
 {
     unsigned unknown = 0;
-    bool untimely = false;
-    EACH (i, branches_all(e)) {
-        const struct branch *from = &e->branches[i];
-        if (!branch_is_active(from) || from->sends == NULL ||
-            net_is_cut(e->sim, sim_member_end((int)i), sim_member_end(to->index)))
-            continue;
-        if (accepts(to, from->sends))
-            untimely |= !is_in_window(to, next_packet(from));
-        else
+    EACH (i, branches_all(e))
+        if (hears(to, &e->branches[i]) && !accepts(to, e->branches[i].sends))
             unknown |= 1U << i;
-    }
-    if (untimely)
-        host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_TIME_IN_DOUBT,
-                                                  .doubts = TIME_DOUBT_BIT(TIME_DOUBT_REJECTED)});
     if (unknown != 0)
         host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI,
                                                   .spi = e->branches[draw_one(e, unknown)].sends->spi});
+}
+
+/* Members that send with the same key correct each other's time, even if they are not steady. */
+static void receive_traffic(struct estate *e, struct branch *to)
+{
+    const uint64_t now_ms = e->sim->now_ms;
+    EACH (i, branches_all(e) & ~(1U << to->index)) {
+        const struct branch *from = &e->branches[i];
+        if (hears(to, from))
+            replay_receive(&from->host, &to->host);
+        const bool awaits_notice = hears(to, from) && from->sends == to->sends &&
+                                   replay_terms(&to->host, to->sends->spi)->format == REPLAY_IN_SEQUENCE &&
+                                   replay_drops(&from->host, &to->host);
+        if (!awaits_notice || to->late_ms[i] == 0)
+            to->late_ms[i] = awaits_notice ? now_ms : 0;
+        /* The fault can have occurred just after the previous look. */
+        EXPECT(e, "time notice", !awaits_notice || now_ms < to->late_ms[i] - LOOK_MS + TIME_NOTICE_MS,
+               "member %d still drops the packets of member %u as late", to->index, i);
+    }
 }
 
 void keys_look(struct estate *e)
@@ -226,14 +234,17 @@ void keys_look(struct estate *e)
     char why[WHY_MAX];
     EACH (i, branches_all(e)) {
         struct branch *b = &e->branches[i];
+        receive_traffic(e, b);
         if (!branch_is_active(b))
             continue;
-        if (b->sends != NULL && b->window_ms != 0 && e->packet_count < PACKETS_MAX)
+        replay_sample(&b->host);
+        if (b->sends != NULL && window_ms(b, b->sends) != 0 && e->packet_count < PACKETS_MAX)
             e->packets[e->packet_count++] = next_packet(b);
-        for (size_t k = 0; k < b->accept_count && b->window_ms != 0; k++)
-            check_replay(b, b->accepts[k]);
+        for (size_t k = 0; k < b->accept_count; k++)
+            if (window_ms(b, b->accepts[k]) != 0)
+                check_replay(b, b->accepts[k]);
         if (b->accept_count > 0 && (e->sim->now_ms / LOOK_MS + i) % DROPS_LOOK_S == 0)
-            report_drops(e, b);
+            report_unknown_spi(e, b);
     }
     EXPECT(e, "undisturbed", !e->undisturbed || keys_all_talk(e, branches_all(e), why), "%s", why);
 }

@@ -1,7 +1,8 @@
-/* pauses.c - virtual machines pause: all key servers at once, or single members. Wall clocks stay right. */
+/* pauses.c - virtual machines pause: all key servers at once, or single members. Afterwards, the servers' wall
+ * clocks may be wrong. */
 #include "tests/sim/product/one_cluster/estate.h"
 
-enum { AFTERMATH_MS = 30000 };
+enum { AFTERMATH_MS = 30000, HOUR_MS = 3600000 };
 
 static void pause_branch(struct estate *e, struct branch *b, uint64_t duration_ms, bool clock_stops)
 {
@@ -10,6 +11,16 @@ static void pause_branch(struct estate *e, struct branch *b, uint64_t duration_m
     e->steady &= ~(1U << b->index);
     b->host.paused_until_ms = e->sim->now_ms + duration_ms;
     b->host.lost_ms += clock_stops ? duration_ms : 0;
+}
+
+/* To the servers, a step forward looks like the end of a pause. Their next start corrects it. */
+static void step_wall_clocks(struct estate *e, unsigned servers)
+{
+    const int64_t error_ms = (draw(e, 2) == 0 ? 1 : -1) * (int64_t)(AFTERMATH_MS + draw_delay_ms(e, HOUR_MS));
+    sim_trace(e->sim, "the servers' wall clocks are off by %lld ms", (long long)error_ms);
+    tally("case", "the servers' wall clocks were stepped");
+    EACH (i, servers)
+        e->sim->servers[i].wall_shift = error_ms;
 }
 
 static void pause_once(struct estate *e)
@@ -36,6 +47,8 @@ static void pause_once(struct estate *e)
     } else if (next == 1) {
         machines_crash(e, draw_some(e, servers), draw(e, 2) == 0);
         machines_start(e, servers);
+    } else if (next == 2) {
+        step_wall_clocks(e, servers);
     }
     branches_restart_during(e, draw_some(e, branches_all(e)), AFTERMATH_MS);
 }

@@ -85,11 +85,12 @@ static json_t *group_settings(struct estate *e, const char *protocol, unsigned n
     }
     if (varied && draw(e, 4) == 0)
         config.rekey_group = sim_cast_group();
-    if (((needs & NEEDS_REPLAY) != 0 && config.replay_window_ms == 0) || (varied && draw(e, 3) == 0)) {
+    if (((needs & NEEDS_REPLAY) != 0 && config.sid_bits != 0) || (varied && draw(e, 3) == 0)) {
         config.replay_window_ms = REPLAY_WINDOW_MS;
         config.replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
     }
     e->sid_bits = config.sid_bits;
+    e->has_default_replay = config.sid_bits == 0 && config.replay_window_ms == 0;
     tally(config.sid_bits != 0 ? "counter-mode group with" : "CBC group with", protocol);
     json_t *group = settings_json(&config);
     json_object_set_new(group, "identity", json_integer(sim_group_number));

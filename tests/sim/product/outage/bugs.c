@@ -1,5 +1,6 @@
-/* bugs.c - planted bugs that the oracle must find. Three more are elsewhere: no-handover in sites.c,
- * unnoticed-pause in incidents.c, and in plant_keys.c early-switch, with which members send with a renewed key at once. */
+/* bugs.c - planted bugs that the oracle must find. Four more are elsewhere: no-handover in sites.c, unnoticed-pause in
+ * incidents.c, ignored-notice in promise/replay.c, and in plant_keys.c early-switch, with which members send with a
+ * renewed key at once. */
 #include "tests/sim/product/outage/trial.h"
 
 enum { ERROR_S = 10 };

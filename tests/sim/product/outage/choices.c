@@ -44,9 +44,9 @@ void choices_draw(struct trial *t, enum dimension first)
     }
     if (chosen(t, WITH_REBOOT) && draw(t, 2) == 0)
         t->choices[OPERATION] = WITH_KEK_RENEWAL;
-    /* Anti-replay loses traffic after a pause, so only --only combines them. */
-    if ((chosen(t, WITH_CBC_REPLAY) || chosen(t, WITH_GCM_REPLAY)) &&
-        (chosen(t, WITH_PAUSE) || chosen(t, WITH_LONG_PAUSE)))
+    /* Time notices do not apply to AES-GCM, so a pause loses traffic there. Only --only combines them. */
+    if (chosen(t, WITH_GCM_REPLAY) &&
+        (chosen(t, WITH_PAUSE) || chosen(t, WITH_LONG_PAUSE) || chosen(t, WITH_BRANCH_PAUSE)))
         t->choices[INCIDENT] = WITH_WRONG_CLOCK;
     for (const char *list = t->only; list != NULL && *list != '\0';) {
         enum choice c = next_name(&list);

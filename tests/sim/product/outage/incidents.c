@@ -1,4 +1,4 @@
-/* incidents.c - what happens to the servers' machine around an outage. None of it may shorten the reserve. */
+/* incidents.c - what happens to the servers' machine, or to a branch, around an outage. None of it may shorten the reserve. */
 #include "tests/sim/product/outage/trial.h"
 
 enum {
@@ -77,6 +77,38 @@ static void pause_servers(struct trial *t, uint32_t reserve_s, bool exceeds_rese
     run_expect_recovery(t);
 }
 
+/* Returns how long the member keeps its outbound key. */
+static uint64_t outbound_key_left_ms(const struct host *host)
+{
+    struct datapath_state state;
+    agent_datapath_state(&host->agent, &state);
+    for (size_t i = 0; i < state.in_count; i++)
+        if (state.in[i] == state.out)
+            return state.in_until_ms[i] - host_mono_ms(host);
+    return 0;
+}
+
+/* A branch's clock stops. It resumes without a path to the servers, so only the other members can correct it. The
+ * promise excludes a branch that is away while the others change keys, so the incident ends before they do. */
+static void pause_branch(struct trial *t)
+{
+    struct trial_site *site = sites_draw(t, t->in_service);
+    const uint64_t recovery_ms = health_recovery_ms(t->sim), margin_ms = 2 * MINUTE_MS + SETTLE_MS;
+    while (outbound_key_left_ms(&site->host) < margin_ms + MINUTE_MS)
+        advance(t, SECOND_MS);
+    const uint64_t duration_ms =
+        MINUTE_MS / 2 + draw(t, (outbound_key_left_ms(&site->host) - margin_ms) >> draw(t, 3) * 4);
+    sim_trace(t->sim, "member %u: pauses for %llu ms", site->index, (unsigned long long)duration_ms);
+    t->cut_off = 1U << site->index;
+    site->host.paused_until_ms = t->sim->now_ms + duration_ms + 1;
+    site->notice_ms = site->host.paused_until_ms + TIME_NOTICE_MS;
+    advance(t, duration_ms);
+    site->host.lost_ms += duration_ms;
+    advance(t, 2 * TIME_NOTICE_MS + draw(t, MINUTE_MS));
+    t->cut_off = 0;
+    advance(t, recovery_ms);
+}
+
 /* To the servers, a step forward looks like the end of a pause. */
 static void step_wall_clocks(struct trial *t, int64_t error_ms)
 {
@@ -126,6 +158,9 @@ void incidents_play(struct trial *t)
             await_moment(t);
             pause_servers(t, reserve_s, chosen(t, WITH_LONG_PAUSE));
         }
+    } else if (chosen(t, WITH_BRANCH_PAUSE)) {
+        await_moment(t);
+        pause_branch(t);
     } else if (chosen(t, WITH_WRONG_CLOCK)) {
         const int64_t error_ms = draw_error_ms(t);
         await_moment(t);

@@ -71,13 +71,12 @@ void operations_create_group(struct trial *t)
 {
     const struct group_config usual = settings_group(2 * (SHORT_RESERVE_S + draw(t, SHORT_RESERVE_S)));
     json_t *group = settings_json(&usual);
-    const bool adds_replay = chosen(t, WITH_CBC_REPLAY) || chosen(t, WITH_GCM_REPLAY);
-    t->replay = chosen(t, WITH_USUAL_CIPHER) ? usual.replay_window_ms != 0 : adds_replay;
+    t->sets_window = chosen(t, WITH_CBC_REPLAY) || chosen(t, WITH_GCM_REPLAY);
     t->gcm = usual.sid_bits != 0;
     t->reserve_s = usual.reserve_s;
     t->tek_s = usual.tek_lifetime_s;
     t->kek_s = usual.kek_lifetime_s;
-    bool needs_user = t->replay && (chosen(t, WITH_GCM_REPLAY) || chosen(t, WITH_THREE_DAYS));
+    bool needs_user = t->sets_window && (chosen(t, WITH_GCM_REPLAY) || chosen(t, WITH_THREE_DAYS));
     t->xfrm = !needs_user && (!settings_are(SETTINGS_VARIED) || draw(t, 3) != 0);
     json_t *changes = chosen(t, WITH_USUAL)
                           ? json_pack("{s:{}}", "tek")
@@ -91,7 +90,9 @@ void operations_create_group(struct trial *t)
                                transform(t, chosen(t, WITH_GCM) || chosen(t, WITH_GCM_REPLAY)));
         json_object_del(group, "replay");
     }
-    if (adds_replay)
+    if (chosen(t, WITH_CBC))
+        json_object_set_new(changes, "replay", json_pack("{s:i}", "window_ms", 0));
+    if (t->sets_window)
         json_object_set_new(
             changes, "replay",
             json_pack("{s:i}", "window_ms", chosen(t, WITH_USUAL) ? USUAL_WINDOW_MS : REPLAY_WINDOW_MS));
@@ -169,7 +170,7 @@ void operations_begin(struct trial *t, enum choice operation)
         request(t, "POST", "/v1/groups/" SIM_GROUP "/rekey", json_pack("{s:b}", "replace", draw(t, 2)));
         break;
     case WITH_POLICY:
-        patch_group(t, draw(t, 2) == 0 || (t->xfrm && t->replay) || !settings_are(SETTINGS_VARIED)
+        patch_group(t, draw(t, 2) == 0 || (t->xfrm && t->sets_window) || !settings_are(SETTINGS_VARIED)
                            ? json_pack("{s:o}", "policy", acl(t))
                            : json_pack("{s:o}", "tek", transform(t, !t->gcm)));
         t->needs_sender_ids |= t->gcm;

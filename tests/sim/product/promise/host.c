@@ -126,6 +126,7 @@ static void note_keys(struct host *h)
         h->last_spi = keys.out = state.out->spi;
     h->setbacks += h->keys.has_out && !keys.has_out;
     h->keys = keys;
+    replay_install(h, &state);
 }
 
 static void step_agent(struct host *h, const struct agent_event *event)
@@ -228,5 +229,6 @@ void host_stop(struct host *h)
     h->running = false;
     h->arrival_count = 0;
     h->keys = (struct sim_keys){0};
+    h->replay = (struct host_replay){};
     memset(h->failures, 0, sizeof(h->failures));
 }

@@ -4,6 +4,7 @@
  *   rest.c    runs a request through the product's router and operations
  *   host.c    a machine that runs the gm-agent core, and its path to the key servers
  *   probes.c  its data path for path probes
+ *   replay.c  its anti-replay check, and time notices
  *   servers.c forms a cluster
  *   resets.c  notices group resets at the members, and finds them in the servers' log
  *   backup.c  the backup key, restoring a backup, and recovering a server
@@ -17,6 +18,7 @@
 #include <jansson.h>
 
 #include "api/route.h"
+#include "gm-agent/datapath/packet/time_check.h"
 #include "tests/sim/product/sim.h"
 
 enum { PATH_TEXT_MAX = 128, MILLION = 1000000 };
@@ -71,6 +73,18 @@ struct sim_promise {
 /* What a host's firewall drops of the datagrams that it sends to key servers. */
 enum host_filter { FILTER_NONE, FILTER_ALL, FILTER_ALL_BUT_ACKS };
 
+struct host_replay {
+    struct group_clock clock;
+    struct timed_key {
+        struct tek_replay terms;
+        uint64_t lead_us, lag_us;
+    } keys[TEK_TABLE_MAX]; /* for each of host.keys.in */
+    uint64_t lag_end_ms;   /* by the host's monotonic clock; 0: no key has a lag */
+    struct time_check check;
+    uint64_t sampled; /* check.heard at the last sample */
+    bool has_dropped; /* since then */
+};
+
 struct host;
 struct host_ops {
     bool (*reaches)(const struct host *host, const struct sim_server *server);
@@ -108,6 +122,8 @@ struct host {
     bool lacks_uplink;                 /* Its routes to other sites lead through its LAN. */
     struct probe arrivals[PROBE_ARRIVAL_MAX];
     size_t arrival_count;
+
+    struct host_replay replay;
 
     /* For health.c: */
     struct sim_keys keys; /* in its data path */
@@ -161,6 +177,20 @@ struct site_address probes_address(unsigned family, unsigned lan, unsigned route
 /* Gives a host its site in a set of families, from the next start of its agent. The host must not be freed. */
 void probes_attach(struct host *host, unsigned families, unsigned lan, unsigned router);
 void probes_complete(struct host *host, struct probe_round *round);
+
+/* ---- replay.c ---- */
+enum { TIME_NOTICE_MS = 3000 }; /* After a clock fault, a time notice has corrected a late sender. */
+void replay_install(struct host *host, const struct datapath_state *state);
+void replay_expect_default(const struct host *host); /* All its keys have a new installation's window. */
+const struct tek_replay *replay_terms(const struct host *host, uint32_t spi); /* zeroed if it lacks the key */
+uint64_t replay_time_us(const struct host *host, uint32_t spi);         /* of the packets that it sends */
+uint64_t replay_checked_time_us(const struct host *host, uint32_t spi); /* with which it compares packets */
+/* These two judge only the time of a packet, not whether the receiver has its key. */
+bool replay_passes(const struct host *to, uint32_t spi, uint64_t sent_us);
+bool replay_drops(const struct host *from, const struct host *to);
+void replay_receive(const struct host *from, struct host *to); /* one packet of IPv4 traffic */
+void replay_receive_notice(const struct host *from, struct host *to, uint32_t time_s);
+void replay_sample(struct host *host); /* once a second, unless the host is stopped or paused */
 
 /* ---- servers.c ---- */
 void servers_deploy(struct sim *sim, unsigned count);
