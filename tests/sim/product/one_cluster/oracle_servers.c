@@ -155,6 +155,7 @@ void servers_compare_health(struct estate *e)
                                                  .known = (cluster->members >> i & 1) != 0,
                                                  .refuses = (b->left >> e->current & 1) != 0,
                                                  .elsewhere = b->cluster != e->current,
+                                                 .misdated = e->has_wrong_clocks,
                                                  .peers = peers,
                                                  .untimely = keys_untimely(b)};
     }

@@ -13,12 +13,13 @@ static void pause_branch(struct estate *e, struct branch *b, uint64_t duration_m
     b->host.lost_ms += clock_stops ? duration_ms : 0;
 }
 
-/* To the servers, a step forward looks like the end of a pause. Their next start corrects it. */
+/* To the servers, a step forward looks like the end of a pause. */
 static void step_wall_clocks(struct estate *e, unsigned servers)
 {
     const int64_t error_ms = (draw(e, 2) == 0 ? 1 : -1) * (int64_t)(AFTERMATH_MS + draw_delay_ms(e, HOUR_MS));
     sim_trace(e->sim, "the servers' wall clocks are off by %lld ms", (long long)error_ms);
     tally("case", "the servers' wall clocks were stepped");
+    e->has_wrong_clocks = true;
     EACH (i, servers)
         e->sim->servers[i].wall_shift = error_ms;
 }
@@ -58,4 +59,10 @@ void play_pause(struct estate *e)
     for (unsigned pauses = 1 + draw(e, 2); pauses > 0; pauses--)
         pause_once(e);
     expect_talk(e, "the last pause");
+    if (!e->has_wrong_clocks)
+        return;
+    EACH (i, machines_of(e, e->current))
+        e->sim->servers[i].wall_shift = 0;
+    e->has_wrong_clocks = false;
+    expect_talk(e, "the wall clocks were corrected");
 }
