@@ -175,8 +175,8 @@ ROWS = {  # The symptom, the group's settings, the router's fault, and the cure.
     "fast-loop": (LOOP, PROFILE, lambda rng: {"loop_period_s": rng.uniform(1, 4)}, stop_loop),
     "gdoid": (UNANSWERED, {**PROFILE, "kek": {"lifetime_s": 43_200}}, lambda _: {"dialect": DIALECTS["gdoid"]}, use_dialect_of("gdoid")),
     "trustcore": (UNANSWERED, PROFILE, lambda _: {"dialect": DIALECTS["TrustCore"]}, use_dialect_of("TrustCore")),
-    "rejects-ack-request": (UNANSWERED, {}, lambda _: {"dialect": {REJECTS_ACK_REQUEST}}, stop_asking),
-    "sends-no-acks": (NO_ACKS, {}, lambda _: {}, stop_asking),
+    "rejects-ack-request": (UNANSWERED, {"replay": {"window_ms": 0}}, lambda _: {"dialect": {REJECTS_ACK_REQUEST}}, stop_asking),
+    "sends-no-acks": (NO_ACKS, {"replay": {"window_ms": 0}}, lambda _: {}, stop_asking),
     "reboots-twice": ("", PROFILE, lambda _: {}, None),
     "reboots-rarely": ("", PROFILE, lambda _: {}, None),
 }
