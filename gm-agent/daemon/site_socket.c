@@ -19,7 +19,7 @@ enum {
 static void on_readable(uv_poll_t *poll, int status, [[maybe_unused]] int events)
 {
     const struct site_socket *s = poll->data;
-    uint8_t frame[SITE_NOTICE_LEN]; /* Padding is cut off. */
+    uint8_t frame[TIME_NOTICE_LEN]; /* Padding is cut off. */
     loop_uv_poll_again(poll, status, on_readable);
     for (unsigned i = 0; i < FRAMES_PER_TURN; i++) {
         const ssize_t len = recv(s->fd, frame, sizeof(frame), MSG_DONTWAIT);

@@ -1,12 +1,12 @@
 /* time_notices.h - members correct each other's pseudotime, so that a late sender needs no key server.
  *
- * A member that receives a late packet sends its source a time notice: a probe with the time under its outbound key
+ * A member that receives a late packet sends its source a time notice for that packet's key, inside an encrypted probe
  * (probe_packet.h). The WAN may deliver it to another router of the sender's site, so the recipient repeats it on its
- * LANs as a site notice. ESP authenticates the first kind, and a MAC the second:
+ * LANs, where it is called a site notice.
  *
- *   site notice: SPI (4) | pseudotime in seconds (4) | the first 16 bytes of an HMAC-SHA-256 with that TEK
+ *   notice: SPI (4) | pseudotime in seconds (4) | the first 12 bytes of an HMAC-SHA-256 with that TEK
  *
- * A notice moves only its own key and older ones, so a removed member cannot reach the next key. A copy is harmless,
+ * A notice moves only the key that authenticates it, so a removed member cannot reach the next key. A copy is harmless,
  * because its time has passed. The IV format is exempt, because its time is part of AES-GCM nonces. */
 #ifndef GM_AGENT_MEMBER_TIME_NOTICES_H
 #define GM_AGENT_MEMBER_TIME_NOTICES_H
@@ -24,6 +24,7 @@ struct time_notices {
     size_t late_count;
     struct late_sender {
         struct addr src, dst;
+        uint32_t spi;
     } late[TIME_NOTICES_PER_SAMPLE]; /* those that await a notice */
 };
 

@@ -34,16 +34,16 @@ bool router_probe_prepare(const struct probe_path *path, struct probe *probe, ui
     const uint32_t own = path->own.index, hosts = path->hosts.index;
     uint32_t len = lower(lower(PROBE_LEN_MAX, path->plaintext_mtu), path->known_mtu);
     len = lower(lower(len, path->own.mtu), path->hosts.mtu);
-    probe->len = (uint16_t)MAX(lower(len, probe->is_full_size ? 0 : probe->len), PROBE_LEN_MIN);
+    probe->len = (uint16_t)MAX(lower(len, probe->is_full_size ? 0 : probe->len),
+                               probe->is_notice ? PROBE_NOTICE_LEN : PROBE_LEN_MIN);
     *packet = probe_packet_encode(buffer, &path->source, probe);
 
     /* If a routing rule gives the hosts another uplink, the probe would say nothing about their path. */
     const bool is_diverted = hosts != own && is_uplink(path->topology, hosts) &&
                              (path->topology->uplink_table_count > 1 || own == 0);
-    const bool is_notice = probe->time_s != 0;
-    if (!is_notice && policy_interpret(path->rules, packet, POLICY_SENT).action != POLICY_PROTECT)
+    if (!probe->is_notice && policy_interpret(path->rules, packet, POLICY_SENT).action != POLICY_PROTECT)
         *result = SENDING_UNPROTECTED;
-    else if (path->plaintext_mtu == 0 || (is_diverted && !is_notice))
+    else if (path->plaintext_mtu == 0 || (is_diverted && !probe->is_notice))
         *result = SENDING_UNABLE;
     else if (own == 0) /* The hosts have no route either, so the probe counts as lost. */
         *result = SENDING_YES;

@@ -61,9 +61,9 @@ static void transmit(const struct host *from, const struct probe *probe)
             (from->ops->carries != NULL && !from->ops->carries(from, to, probe)) ||
             !host_accepts(to, from->keys.out))
             continue;
-        if (probe->time_s != 0)
-            replay_receive_notice(from, to, probe->time_s);
-        if (probe->time_s != 0 || to->arrival_count == PROBE_ARRIVAL_MAX)
+        if (probe->is_notice)
+            replay_receive_notice(from, to, probe);
+        if (probe->is_notice || to->arrival_count == PROBE_ARRIVAL_MAX)
             continue;
         to->arrivals[to->arrival_count] = *probe;
         to->arrivals[to->arrival_count++].peer = from->site.addresses[family].addr;
@@ -77,7 +77,7 @@ void probes_complete(struct host *host, struct probe_round *round)
         if (probe->is_full_size || probe->len > PROBES_FULL_LEN)
             probe->len = PROBES_FULL_LEN;
         round->results[i] = sending_to(host, &probe->peer);
-        if (round->results[i] == SENDING_YES || (probe->time_s != 0 && host->keys.has_out))
+        if (round->results[i] == SENDING_YES || (probe->is_notice && host->keys.has_out))
             transmit(host, probe);
     }
     round->is_listening = true;

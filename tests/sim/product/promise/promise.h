@@ -189,7 +189,7 @@ uint64_t replay_checked_time_us(const struct host *host, uint32_t spi); /* with 
 bool replay_passes(const struct host *to, uint32_t spi, uint64_t sent_us);
 bool replay_drops(const struct host *from, const struct host *to);
 void replay_receive(const struct host *from, struct host *to); /* one packet of IPv4 traffic */
-void replay_receive_notice(const struct host *from, struct host *to, uint32_t time_s);
+void replay_receive_notice(const struct host *from, struct host *to, const struct probe *probe);
 void replay_sample(struct host *host); /* once a second, unless the host is stopped or paused */
 
 /* ---- servers.c ---- */

@@ -98,11 +98,11 @@ void replay_receive(const struct host *from, struct host *to)
     to->replay.has_dropped |= drops;
 }
 
-void replay_receive_notice(const struct host *from, struct host *to, uint32_t time_s)
+void replay_receive_notice(const struct host *from, struct host *to, const struct probe *probe)
 {
     if (to->sim->plant == PLANT_IGNORED_NOTICE || replay_drops(from, to))
         return;
-    time_check_note_notice(&to->replay.check, from->keys.out, time_s);
+    time_check_note_notice(&to->replay.check, probe->notice);
     tally("case", "a time notice arrived");
 }
 

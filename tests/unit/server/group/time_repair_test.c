@@ -31,7 +31,7 @@ struct test_site {
     uint64_t deaf_until_ms; /* Datagrams from the server are lost until then. */
     bool is_mute;           /* Datagrams to the server are lost. */
     struct test_site *sibling; /* another router of its site, to which the WAN delivers its time notices */
-    uint8_t site_notice[SITE_NOTICE_LEN]; /* the latest that it has broadcast */
+    uint8_t site_notice[TIME_NOTICE_LEN]; /* the latest that it has broadcast */
     uint64_t lag_end_ms;
     unsigned starts;        /* without a state file */
 };
@@ -94,7 +94,7 @@ static void step(struct network *n, struct test_site *site, struct agent_event e
         for (size_t i = 0; i < effects.send_count && !n->server_paused && !site->is_mute; i++)
             rig_in(n->rig, &site->config.local, (struct bytes){effects.sends[i].data, effects.sends[i].len});
         if (effects.has_site_notice)
-            memcpy(site->site_notice, effects.site_notice, SITE_NOTICE_LEN);
+            memcpy(site->site_notice, effects.site_notice, TIME_NOTICE_LEN);
         if (effects.probes != NULL)
             send_notices(n, site, effects.probes);
         if (effects.compute) {
@@ -509,41 +509,61 @@ static void a_notice_corrects_a_paused_member_without_a_server(UNUSED void **sta
     }
 }
 
-static void an_altered_site_notice_is_ignored(UNUSED void **state)
+/* Returns the notice that the site sends after a late packet under that key. */
+static bool notice_of(struct network *n, struct test_site *site, uint32_t spi, uint8_t out[TIME_NOTICE_LEN])
+{
+    const struct time_reject late = {
+        .mine_us = 1, .spi = spi, .src = addr_v4(192, 168, 1, 1), .dst = addr_v4(192, 168, 2, 1)};
+    site->agent.paths.round.request_count = 0;
+    time_check_note_lagging(&site->path.time, &late);
+    watch_time(n, site);
+    step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIMER});
+    memcpy(out, site->agent.paths.round.requests[0].notice, TIME_NOTICE_LEN);
+    return site->agent.paths.round.request_count != 0;
+}
+
+static void receive_site_notice(struct network *n, struct test_site *site, struct bytes frame)
+{
+    step(n, site, (struct agent_event){.kind = AGENT_EVENT_SITE_NOTICE, .datagram = frame});
+}
+
+static void an_altered_notice_is_ignored(UNUSED void **state)
 {
     struct network *n = network_open(0);
-    struct test_site *site = &n->sites[0];
-    uint8_t frame[SITE_NOTICE_LEN];
+    uint8_t notice[TIME_NOTICE_LEN];
     n->server_paused = true;
     pause_first_site(n, 300000);
-    time_check_note_notice(&n->sites[1].path.time, site->agent.keys.teks.out_spi, 1);
-    watch_time(n, &n->sites[1]);
+    assert_true(notice_of(n, &n->sites[1], n->sites[1].agent.keys.teks.out_spi, notice));
     events_mark();
-    for (size_t bit = 0; bit <= 8 * sizeof(frame); bit++) {
-        assert_int_equal(events_since(GM_TIME_NOTICE), 0);
-        memcpy(frame, n->sites[1].site_notice, sizeof(frame));
-        if (bit < 8 * sizeof(frame))
-            frame[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        step(n, site, (struct agent_event){.kind = AGENT_EVENT_SITE_NOTICE, .datagram = {frame, bit / 9}});
-        step(n, site, (struct agent_event){.kind = AGENT_EVENT_SITE_NOTICE, .datagram = BYTES_OF(frame)});
+    for (size_t bit = 0; bit < 8 * sizeof(notice); bit++) {
+        receive_site_notice(n, &n->sites[0], (struct bytes){notice, bit / 8});
+        notice[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        receive_site_notice(n, &n->sites[0], BYTES_OF(notice));
+        notice[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
+    assert_int_equal(events_since(GM_TIME_NOTICE), 0);
+    receive_site_notice(n, &n->sites[0], BYTES_OF(notice));
     assert_int_equal(events_since(GM_TIME_NOTICE), 1);
     network_close(n);
 }
 
-static void a_notice_moves_neither_a_later_key_nor_a_nonce(UNUSED void **state)
+/* The key need not be the one that its sender uses. AES-GCM has no notices. */
+static void a_notice_moves_only_the_key_of_the_late_packet(UNUSED void **state)
 {
-    for (uint64_t is_gcm = 0; is_gcm < 2; is_gcm++) {
-        struct network *n = network_open(is_gcm);
-        struct test_site *site = &n->sites[0];
-        const struct tek_entry *teks = site->agent.keys.teks.entries;
+    for (unsigned round = 0; round < 3; round++) {
+        struct network *n = network_open(round / 2);
+        const struct agent *agent = &n->sites[0].agent;
+        uint8_t notice[TIME_NOTICE_LEN];
         assert_ok(rig_rekey(n->rig));
         idle(n, 1000);
-        assert_int_equal(site->agent.keys.teks.count, 2);
-        time_check_note_notice(&site->path.time, teks[0].tek.spi, 1000);
-        watch_time(n, site);
-        assert_int_equal(gm_time_under_key_us(&site->agent.time, teks[0].tek.spi) >= 1000000000, !is_gcm);
-        assert_true(gm_time_under_key_us(&site->agent.time, teks[1].tek.spi) < 100000000);
+        n->server_paused = true;
+        pause_first_site(n, 300000);
+        const uint32_t spi = agent->keys.teks.entries[round % 2].tek.spi;
+        const uint32_t other = agent->keys.teks.entries[1 - (round % 2)].tek.spi;
+        assert_int_equal(notice_of(n, &n->sites[1], spi, notice), round < 2);
+        receive_site_notice(n, &n->sites[0], BYTES_OF(notice));
+        assert_int_equal(gm_time_under_key_us(&agent->time, spi) > 300000000, round < 2);
+        assert_true(gm_time_under_key_us(&agent->time, other) < 100000000);
         network_close(n);
     }
 }
@@ -643,8 +663,8 @@ int main(void)
         cmocka_unit_test(changing_the_setting_loses_no_packet),
         cmocka_unit_test(a_member_that_uses_up_its_numbers_keeps_its_key),
         cmocka_unit_test(a_notice_corrects_a_paused_member_without_a_server),
-        cmocka_unit_test(an_altered_site_notice_is_ignored),
-        cmocka_unit_test(a_notice_moves_neither_a_later_key_nor_a_nonce),
+        cmocka_unit_test(an_altered_notice_is_ignored),
+        cmocka_unit_test(a_notice_moves_only_the_key_of_the_late_packet),
         cmocka_unit_test(drift_needs_no_rekey),
         cmocka_unit_test(a_retransmitted_rekey_is_installed_before_others_send_with_it),
         cmocka_unit_test(a_lying_member_causes_one_replacement_and_moves_no_clock),
