@@ -45,10 +45,14 @@ static void on_delivery(struct sim *sim, void *arg, bool live)
 /* Delivers the event's datagram to the server or, if that is NULL, the event to the host. */
 static void deliver(struct host *h, struct sim_server *server, struct agent_event event)
 {
+    const bool is_datagram = event.job == NULL;
+    if (is_datagram && h->loss != 0 && sim_chance(h->sim, h->loss))
+        return;
+    const uint64_t earliest_ms = h->sim->now_ms + 1 + (is_datagram ? h->latency_ms : 0);
     struct delivery *d = sim_alloc(sizeof(*d));
     *d = (struct delivery){h, h->boots, server, event, sim_copy(event.datagram)};
     d->event.datagram.data = d->data;
-    sim_at(h->sim, h->sim->now_ms + 1 + sim_below(h->sim, DELAY_MAX_MS), -1, on_delivery, d);
+    sim_at(h->sim, earliest_ms + sim_below(h->sim, DELAY_MAX_MS), -1, on_delivery, d);
 }
 
 void host_offer(struct host *h, const struct sim_server *from, const struct endpoint *to,
@@ -86,6 +90,8 @@ bool host_has_contact(const struct host *h, const struct sim_server *server)
 
 static bool passes_filter(const struct host *h, const struct agent_send *send)
 {
+    if (h->sim->now_ms < h->unlucky_until_ms && send->data[EXCHANGE_TYPE_OFFSET] == EXCHANGE_MAIN)
+        return false;
     return h->filter == FILTER_NONE ||
            (h->filter == FILTER_ALL_BUT_ACKS && send->data[EXCHANGE_TYPE_OFFSET] == EXCHANGE_PUSH_ACK);
 }

@@ -111,10 +111,13 @@ struct host {
     struct agent agent;
     struct agent_effects effects;
     enum host_filter filter;
-    bool servers_replaced;  /* All its configured servers are new, so it may discard its state file. */
-    struct bytes handover;  /* from the previous agent, for host_start; may be empty */
-    struct receipt receipt; /* on its disk while the agent is stopped */
-    uint32_t kernel_spi;    /* of an outbound SA that has outlived its agent, with its counter; 0: none */
+    unsigned latency_ms;       /* of its link to the key servers, in each direction */
+    unsigned loss;             /* per mille, likewise */
+    uint64_t unlucky_until_ms; /* Until then, the link happens to lose all of its Main Mode messages. */
+    bool servers_replaced;     /* All its configured servers are new, so it may discard its state file. */
+    struct bytes handover;     /* from the previous agent, for host_start; may be empty */
+    struct receipt receipt;    /* on its disk while the agent is stopped */
+    uint32_t kernel_spi;       /* of an outbound SA that has outlived its agent, with its counter; 0: none */
 
     /* For probes.c: */
     struct site site; /* as its agent reports it; without networks, the agent learns of no site */
