@@ -149,6 +149,18 @@ void gm_reporter_on_timer(struct agent *agent)
         reconnect(agent);
 }
 
+/* Regular reports wait until a registration has ended. An eviction may skip the member before then, unless a report
+ * over the previous IKE SA shows that it is reachable. */
+void gm_reporter_on_hint(struct agent *agent)
+{
+    struct gm_reports *reports = &agent->reports;
+    if (agent->phase != GM_REGISTERING || agent->config->gikev2)
+        gm_reports_on_hint(reports);
+    else if (reports->supported && gm_ike_has_sa(&agent->ike) && reports->tries < GM_REPORT_TRIES &&
+             agent->env.now_ms >= reports->sent_ms + GM_REPORT_RUSH_MS)
+        send_report(agent);
+}
+
 /* The current IKE SA would outlast a change of the credentials or proposals, so only a new one proves that the member
  * could register. In G-IKEv2, that would itself be a registration. */
 void gm_reporter_on_contact_check(struct agent *agent)

@@ -1,5 +1,8 @@
 /* silent_members.c - lets an eviction proceed without the members that have neither registered nor confirmed.
  *
+ * On a slow and lossy link, a registration can take longer than the wait. The primary therefore asks the missing
+ * members for a report, which needs only one datagram to arrive. If one does, the eviction keeps waiting.
+ *
  * The decision reads only committed answers, which a removed router cannot forge. It only brings the deletion of the
  * old keys forward, so the timers remain the upper bound. */
 #include <sys/param.h>
@@ -9,20 +12,62 @@
 #include "cluster/keys/cut_off.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_claim.h"
 #include "cluster/state/ks_report_time.h"
 #include "server/group/group_internal.h"
+#include "server/group/member_wake.h"
 
 enum {
     QUIET_MS = 3000,  /* After an answer, others may still be under way on slow links or at a busy server. */
     RETURN_MS = 1000, /* after the spread, for an overdue member whose link has just come back */
-    NAMED_MAX = 8,    /* members in the log */
+    WAKE_MS = 1500,   /* after the spread, and between two requests for a report */
+    WAKES_PER_CHECK = 64,
+    NAMED_MAX = 8, /* members in the log */
 };
 
 struct roll {
     uint32_t answered;
+    uint32_t slow;    /* They have reported since the replacement began, but not answered yet. */
     uint32_t silent;  /* although they were in contact recently */
     uint32_t overdue; /* They were already silent for a long time. */
 };
+
+static uint64_t contact_ms(const struct core *core, const struct ks_member *member)
+{
+    return ks_report_time_contact_ms(core_state(core), member, core_cluster_now(core));
+}
+
+/* A replaced or expired credential can still report over its IKE SA, and must not delay its own eviction. */
+static bool can_register(const struct core *core, const struct ks_member *member)
+{
+    const uint64_t calendar_s = ks_state_calendar_ms(core_state(core), core_cluster_now(core)) / 1000;
+    const struct ks_claim claim = ks_claim_of(&member->record);
+    return credential_age(claim.key, claim.cert != NULL ? claim.cert->until_s : 0, calendar_s) ==
+           CREDENTIAL_CURRENT;
+}
+
+bool silent_members_awaits_report(const struct core *core, const struct ks_group *group,
+                                  const struct ks_member *member)
+{
+    const struct key_replacement *r = &group->keys.replacement;
+    return replacement_may_skip(group, core_cluster_now(core)) && replacement_awaits(r, &member->record) &&
+           !replacement_has_answer(r, &member->record) && contact_ms(core, member) <= r->step_ms &&
+           can_register(core, member);
+}
+
+static void request_reports(struct core *core, const struct ks_group *group, struct patience *patience)
+{
+    for (unsigned count = 0; count < WAKES_PER_CHECK && core->now_ms >= patience->wake_ms;) {
+        const struct ks_member *member = map_next(&group->members, &patience->cursor);
+        if (member == NULL) {
+            patience->cursor = 0;
+            patience->wake_ms = core->now_ms + WAKE_MS;
+        } else if (silent_members_awaits_report(core, group, member)) {
+            member_wake_by_hint(core, group, member);
+            count++;
+        }
+    }
+}
 
 static struct roll call_roll(const struct core *core, const struct ks_group *group)
 {
@@ -35,8 +80,9 @@ static struct roll call_roll(const struct core *core, const struct ks_group *gro
             roll.answered++;
         else if (!replacement_awaits(r, &member->record))
             continue;
-        else if (cut_off_is_overdue(member, ks_report_time_contact_ms(core_state(core), member, now_ms),
-                                    now_ms))
+        else if (contact_ms(core, member) > r->step_ms && can_register(core, member))
+            roll.slow++;
+        else if (cut_off_is_overdue(member, contact_ms(core, member), now_ms))
             roll.overdue++;
         else
             roll.silent++;
@@ -58,14 +104,17 @@ void silent_members_check(struct core *core, const struct ks_group *group, struc
     /* After a gap between two checks, this server has not been sending the notices. */
     if (patience->seq != r->seq ||
         core->now_ms > patience->checked_ms + replacement_poll_ms(group) + QUIET_MS)
-        *patience = (struct patience){.seq = r->seq, .since_ms = core->now_ms};
+        *patience = (struct patience){.seq = r->seq,
+                                      .since_ms = core->now_ms,
+                                      .wake_ms = core->now_ms + timing_reset_spread_ms(group) + WAKE_MS};
     if (roll.answered != patience->answered)
         patience->answered_ms = core->now_ms;
     patience->answered = roll.answered;
     patience->checked_ms = core->now_ms;
+    request_reports(core, group, patience);
 
     /* If most members are silent, the fault is probably on the servers' side. */
-    if (roll.silent + roll.overdue == 0 || roll.answered < MAX(roll.silent, 1))
+    if (roll.slow != 0 || roll.silent + roll.overdue == 0 || roll.answered < MAX(roll.silent, 1))
         return;
     uint64_t due_ms = patience->since_ms + timing_reset_spread_ms(group) + RETURN_MS;
     if (roll.silent != 0)
