@@ -112,6 +112,9 @@ sim_test(sim_product_revocation sim_fast --revocation --seeds 1..50)
 sim_test(sim_product_sanitized_revocation sim --revocation --seeds 151..154)
 sim_scenarios(revocation 14 bring_back offline_member partition renew_keys restore retire_host_key retire_shared_key silent_member overlap
               conf_file move_to_certificate joint_reboot)
+# An eviction skips an offline site, but not a branch on a slow link.
+sim_scenarios(revocation 14 offline_site slow_link)
+sim_test(sim_product_finds_no-skip sim_fast --revocation --plant no-skip --only offline_site)
 # Routine work. Ten consecutive seeds have every layout of CAs and CRL files.
 sim_scenarios(revocation 10 crl_routes expired_servers lease_passes renew_ca_key renew_certificate replace_certificate retire_group revoke_issuer)
 # In each of these scenarios one mechanism alone keeps the promise.

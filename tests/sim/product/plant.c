@@ -94,6 +94,7 @@ static const struct {
     [PLANT_UNASKED_CONFIRM] = {"unasked-confirm", "no cleartext", BY_REVOCATION},
     [PLANT_UNASKED_READMIT] = {"unasked-readmit", "stays out", BY_REVOCATION},
     [PLANT_UNNOTICED_EXPIRY] = {"unnoticed-expiry", "cannot read", BY_REVOCATION},
+    [PLANT_NO_SKIP] = {"no-skip", "out promptly", BY_REVOCATION},
     [PLANT_HIDDEN_CAUSE] = {"hidden-cause", "no missed failure", BY_REVOCATION},
     [PLANT_FALSE_CAUSE] = {"false-cause", "no false alarm", BY_REVOCATION},
     /* These need --paths; see alarms.c and oracle.c in paths/. */
@@ -172,6 +173,8 @@ err_t plant_propose(struct sim_server *s, const struct command *command, cluster
 {
     const struct cmd_member_registered *r = command_registration(command);
     bool alone = s->sim->plant == PLANT_MINORITY && s->lost_ms != 0;
+    if (s->sim->plant == PLANT_NO_SKIP && command->type == CMD_SILENT_SKIPPED)
+        return E_NO_QUORUM;
     if ((s->sim->plant != PLANT_I1 && s->sim->plant != PLANT_HASTY_AUTH && !alone) || r == NULL)
         return server_propose(s, command, done, context);
     err_t err = alone ? E_OK : server_propose(s, command, ignore, NULL);

@@ -517,6 +517,7 @@ size_t change_submit(struct world *w, struct change *changes, size_t count)
     json_int_t announced = previewed ? preview(w, changes) : -1;
     in_service &= parties_up_to_date(w);
     unsigned steady = harm_steady_parties(w);
+    w->keys_before_request = w->keyring.key_count;
     w->pending++;
     for (size_t i = 0; i < count; i++) {
         if (changes[i].call.server == NULL)

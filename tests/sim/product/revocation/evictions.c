@@ -1,5 +1,5 @@
 /* evictions.c - scenarios that disturb one eviction at a chosen moment. Each needs a group without other evictions,
- * so it runs only as the single step of a run (--only). */
+ * so it waits for them to end, or runs only as the single step of a run (--only). */
 #include "tests/sim/product/revocation/world.h"
 
 enum {
@@ -33,6 +33,85 @@ static bool find_members(struct world *w, struct target t, struct party **out, s
             run_for(w, REGISTER_MS);
     }
     return false;
+}
+
+/* ---- offline sites and slow links ---- */
+
+static bool evict(struct world *w, struct target t)
+{
+    return draw(w, 4) == 0 ? ACT(w, clear, t) : ACT(w, withdraw, t);
+}
+
+/* The site goes offline just before the eviction, or so early that its reports are overdue. */
+static void take_site_offline(struct world *w, struct party *site)
+{
+    const unsigned interval_ms = 1000 * site->host.config.report_interval_s;
+    party_go_offline(site, UINT32_MAX);
+    run_for(w, draw(w, 4) == 0 ? 4 * interval_ms : draw(w, REGISTER_MS));
+}
+
+static void check_recovered(const struct party *site, const struct party *other)
+{
+    if (site->standing == AUTHORIZED && site->host.running && other->steady)
+        SIM_CHECK(site->world->sim, "members talk",
+                  party_accepts(site, other->sends) && party_accepts(other, site->sends),
+                  "party %d has not recovered from an eviction that it missed", site->index);
+}
+
+/* A site is offline when an eviction starts. It returns 5 to 60 s later, or after the deadline. */
+bool scenario_offline_site(struct world *w, struct target t)
+{
+    struct party *members[2];
+    if (!find_members(w, t, members, ARRAY_LEN(members)))
+        return false;
+    run_until_settled(w);
+    take_site_offline(w, members[0]);
+    const bool done = evict(w, t);
+    const unsigned away_ms = draw(w, 4) == 0 ? DEADLINE_MS : 5000 + draw(w, draw(w, 2) == 0 ? 10000 : 55000);
+    party_go_offline(members[0], away_ms);
+    run_for(w, away_ms + CATCH_UP_MS);
+    check_recovered(members[0], members[1]);
+    return done;
+}
+
+/* Checks after every event, because the regular checks would miss a loss of less than a second. */
+static void watch_traffic(struct world *w, uint64_t duration_ms)
+{
+    for (const uint64_t end_ms = w->sim->now_ms + duration_ms; sim_step(w->sim, end_ms);)
+        harm_check_steady(w);
+}
+
+/* A member has the link of the reference network's remote site. It stays steady, so it must lose no traffic. */
+bool scenario_slow_link(struct world *w, struct target t)
+{
+    enum { RTT_MS = 600, LOSS_MIN = 10, LOSS_MAX = 50, EVICTIONS = 10, GAP_MS = 25000, UNLUCKY_MS = 6000 };
+    struct party *members[3];
+    if (!find_members(w, t, members, ARRAY_LEN(members)))
+        return false;
+    struct party *remote = members[0];
+    remote->host.latency_ms = RTT_MS / 2;
+    remote->host.loss = LOSS_MIN + draw(w, LOSS_MAX - LOSS_MIN + 1);
+    sim_trace(w->sim, "party %d: slow link, which loses %u per mille", remote->index, remote->host.loss);
+    run_until_settled(w);
+    if (draw(w, 2) == 0)
+        take_site_offline(w, members[1]);
+    if (draw(w, 4) == 0)
+        remote->host.unlucky_until_ms = w->sim->now_ms + UNLUCKY_MS;
+    const bool done = evict(w, t);
+    /* Few evictions lose enough datagrams to matter, so more follow. */
+    for (int i = 0; i < EVICTIONS && done && remote->steady; i++) {
+        struct change clear = {.action = "clear"};
+        tally("case", "eviction with a steady member on a slow link");
+        watch_traffic(w, GAP_MS);
+        action_clear(w, t, &clear);
+        json_object_set_new(clear.call.request, "now", json_false());
+        change_submit(w, &clear, 1);
+    }
+    watch_traffic(w, DEADLINE_MS);
+    remote->host.latency_ms = remote->host.loss = 0;
+    if (!party_is_online(members[1]))
+        party_go_offline(members[1], 0);
+    return done;
 }
 
 /* ---- other key operations during an eviction ---- */

@@ -149,6 +149,20 @@ unsigned harm_steady_parties(const struct world *w)
     return parties;
 }
 
+void harm_check_steady(const struct world *w)
+{
+    for (int i = 0; i < w->party_count; i++) {
+        const struct party *from = w->parties[i];
+        for (int j = 0; j < w->party_count && from->steady && can_be_steady(from); j++) {
+            const struct party *to = w->parties[j];
+            SIM_CHECK(w->sim, "no lost traffic",
+                      !to->steady || !can_be_steady(to) || to->group != from->group ||
+                          party_accepts(to, from->sends),
+                      "party %d cannot send to party %d, after %s", i, j, w->action);
+        }
+    }
+}
+
 void harm_look(struct world *w)
 {
     if (w->isolated_server >= 0)
@@ -163,15 +177,7 @@ void harm_look(struct world *w)
         struct party *p = w->parties[i];
         p->steady = can_be_steady(p) && (p->steady || has_caught_up(p));
     }
-    for (int i = 0; i < w->party_count; i++) {
-        const struct party *from = w->parties[i];
-        for (int j = 0; j < w->party_count && from->steady; j++) {
-            const struct party *to = w->parties[j];
-            SIM_CHECK(w->sim, "no lost traffic",
-                      !to->steady || to->group != from->group || party_accepts(to, from->sends),
-                      "party %d cannot send to party %d, after %s", i, j, w->action);
-        }
-    }
+    harm_check_steady(w);
 }
 
 /* ---- removals ---- */

@@ -98,8 +98,10 @@ static void set_standing(struct party *p, enum standing standing)
     }
     if (standing < UNSPECIFIED && standing < p->standing && p->deadline_ms > now_ms) {
         p->cause = p->history != KEPT_OUT ? w->action : p->cause;
-        if (standing == WITHDRAWN)
+        if (standing == WITHDRAWN) {
             p->deadline_ms = sooner(p->deadline_ms, next_deadline(w, p->group));
+            prompt_expect(w, p->group, p);
+        }
     }
     if (standing < p->standing && p->history != KEPT_OUT)
         receipts_note_loss(p);
@@ -209,6 +211,7 @@ static bool end_replaced(struct world *w, int group, uint64_t since_ms, uint64_t
 
 void oracle_cleared(struct world *w, int group)
 {
+    prompt_expect(w, group, NULL);
     end_replaced(w, group, w->sim->now_ms, next_deadline(w, group));
 }
 

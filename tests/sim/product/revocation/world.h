@@ -23,6 +23,7 @@ enum {
 
 enum {
     DEADLINE_MS = 120000,
+    PROMPT_MS = 15000,               /* the expected time, under the conditions in prompt.c */
     NEXT_OLD_CREDENTIAL_MS = 900000, /* replaces it if a reset for an old credential has just run */
     RECEIPT_MS = 15000,              /* for an agent that has registered, or has got a new mode or ACL */
     CATCH_UP_MS = 60000,             /* for a member that is back online */
@@ -164,6 +165,8 @@ struct world {
     struct party *parties[PARTY_MAX];
     int party_count;
     struct group_watch groups[GROUPS];
+    size_t keys_before_request; /* in the keyring, when the latest request was sent */
+
     const char *action;    /* the latest */
     uint64_t changed_ms;   /* when a request last changed the model */
     unsigned pending;      /* requests that the model does not reflect yet */
@@ -283,6 +286,10 @@ void oracle_registered(struct party *party);
 void oracle_look(struct world *world);
 uint64_t oracle_settled_ms(const struct world *world); /* when everything that is pending can be checked */
 
+/* ---- prompt.c ---- */
+/* An eviction starts. removed is NULL if the operator has cleared the group. */
+void prompt_expect(struct world *world, int group, const struct party *removed);
+
 /* ---- receipts.c ---- */
 bool receipts_can_get(const struct party *party);
 void receipts_look(struct world *world);
@@ -323,6 +330,7 @@ unsigned harm_steady_parties(const struct world *world); /* by bit */
 /* Call it when the model reflects a change and the standings do not yet. steady is from before the request. */
 void harm_check_removal(struct world *world, const struct change *change, unsigned steady);
 void harm_observe(const struct party *party);
+void harm_check_steady(const struct world *world);
 void harm_look(struct world *world);
 
 /* ---- status.c ---- */
