@@ -34,7 +34,8 @@ static bool suits_all_members(const struct ks_group *group)
     return group->iv_only_members == 0;
 }
 
-void default_replay_review(const struct ks_apply *a, struct ks_group *group, bool had_section)
+void default_replay_review(const struct ks_apply *a, struct ks_group *group, bool had_section,
+                           bool had_window)
 {
     enum default_replay *state = &group->record.default_replay;
     const bool has_section = group_sets_replay(&group->record.config);
@@ -49,7 +50,7 @@ void default_replay_review(const struct ks_apply *a, struct ks_group *group, boo
         !group->record.has_kek || group->record.distributed_version != group->record.policy_version;
     if (default_replay_conflict(group) != NULL)
         *state = DEFAULT_REPLAY_PENDING;
-    else if (is_rekeying && suits_all_members(group))
+    else if (had_window ? group->iv_only_members == 0 : is_rekeying && suits_all_members(group))
         *state = DEFAULT_REPLAY_ON;
 }
 

@@ -15,9 +15,10 @@ const char *default_replay_conflict(const struct ks_group *group);
 bool default_replay_suits_member(const struct ks_member *member);
 /* A router that has never sent a report. It may return at any time, and would then be refused. */
 bool default_replay_is_absent_router(const struct absence_record *absence);
-/* Call it after a group was created or its configuration has changed. had_section says whether the previous
- * configuration had a replay section, and is true for a new group. The caller writes the group. */
-void default_replay_review(const struct ks_apply *a, struct ks_group *group, bool had_section);
+/* Call it after a group was created or its configuration has changed. The flags describe the
+ * previous configuration, and had_section is true for a new group. The caller writes the group. */
+void default_replay_review(const struct ks_apply *a, struct ks_group *group, bool had_section,
+                           bool had_window);
 /* Call it after the group's key source or peers have changed. */
 void default_replay_end_if_shared(struct ks_group *group);
 err_t ks_apply_default_replay(struct ks_apply *a, const struct cmd_default_replay *c);

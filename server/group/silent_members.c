@@ -1,6 +1,6 @@
 /* silent_members.c - lets an eviction proceed without the members that have neither registered nor confirmed.
  *
- * On a slow and lossy link, a registration can take longer than the wait. The primary therefore asks the missing
+ * On a slow and lossy link, a registration can take longer than the wait. The servers therefore ask the missing
  * members for a report, which needs only one datagram to arrive. If one does, the eviction keeps waiting.
  *
  * The decision reads only committed answers, which a removed router cannot forge. It only brings the deletion of the
@@ -73,6 +73,8 @@ static struct roll call_roll(const struct core *core, const struct ks_group *gro
 {
     const struct key_replacement *r = &group->keys.replacement;
     const uint64_t now_ms = core_cluster_now(core);
+    /* Silence proves nothing while the key servers are unavailable. */
+    const uint64_t whole_ms = now_ms - MIN(now_ms, core->now_ms - core->manager->whole_since_ms);
     const struct ks_member *member;
     struct roll roll = {};
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
@@ -82,7 +84,7 @@ static struct roll call_roll(const struct core *core, const struct ks_group *gro
             continue;
         else if (contact_ms(core, member) > r->step_ms && can_register(core, member))
             roll.slow++;
-        else if (cut_off_is_overdue(member, contact_ms(core, member), now_ms))
+        else if (cut_off_is_overdue(member, MAX(contact_ms(core, member), whole_ms), now_ms))
             roll.overdue++;
         else
             roll.silent++;
@@ -100,21 +102,24 @@ void silent_members_check(struct core *core, const struct ks_group *group, struc
     const struct key_replacement *r = &group->keys.replacement;
     if (!replacement_may_skip(group, core_cluster_now(core)))
         return;
-    const struct roll roll = call_roll(core, group);
-    /* After a gap between two checks, this server has not been sending the notices. */
-    if (patience->seq != r->seq ||
+    /* After a gap between two checks, or an election, this server has not been sending the notices. */
+    if (patience->seq != r->seq || patience->is_primary != core_is_primary(core) ||
         core->now_ms > patience->checked_ms + replacement_poll_ms(group) + QUIET_MS)
         *patience = (struct patience){.seq = r->seq,
+                                      .is_primary = core_is_primary(core),
                                       .since_ms = core->now_ms,
                                       .wake_ms = core->now_ms + timing_reset_spread_ms(group) + WAKE_MS};
+    patience->checked_ms = core->now_ms;
+    request_reports(core, group, patience); /* A member may reach only some of the servers. */
+    if (!patience->is_primary)
+        return;
+    const struct roll roll = call_roll(core, group);
     if (roll.answered != patience->answered)
         patience->answered_ms = core->now_ms;
     patience->answered = roll.answered;
-    patience->checked_ms = core->now_ms;
-    request_reports(core, group, patience);
 
     /* If most members are silent, the fault is probably on the servers' side. */
-    if (roll.slow != 0 || roll.silent + roll.overdue == 0 || roll.answered < MAX(roll.silent, 1))
+    if (roll.slow != 0 || roll.silent + roll.overdue == 0 || roll.answered < roll.silent + roll.overdue)
         return;
     uint64_t due_ms = patience->since_ms + timing_reset_spread_ms(group) + RETURN_MS;
     if (roll.silent != 0)

@@ -4,6 +4,7 @@
 
 #include "proto/group/acl_text.h"
 #include "server/config/config.h"
+#include "storage/group_setting.h"
 
 const char ios_default_proposal[] = "aes256-sha256-ecp256";
 
@@ -78,7 +79,8 @@ void ios_put_isakmp_policy(FILE *out, const struct ike_suite *suite, bool pre_sh
 static const char *find_obstacle(const struct group_config *group, const struct ios_router *router)
 {
     if (group->replay_window_ms != 0)
-        return "third-party routers do not support the group's time-based anti-replay; remove \"replay\"";
+        return "third-party routers do not support the group's time-based anti-replay; set replay.window_ms "
+               "= 0";
     if (group->identity.type == ID_FQDN)
         return "IOS identifies a group by a number or an IPv4 address, not by a name";
     for (size_t i = 1; i < group->selector_count; i++)
@@ -96,6 +98,10 @@ static void put_warnings(FILE *out, const struct group_config *group, const stru
         fputs("! Warning: the group's \"members\" list does not include this address.\n", out);
     if (group->enrolled_only)
         fputs("! Warning: the group sets enrolled_only, so this router needs ksctl branch add.\n", out);
+    if (!group_sets_replay(group) && group_default_replay_conflict(group) == NULL)
+        fputs(
+            "! Warning: the group refuses this router while it has anti-replay; set profile = \"routers\".\n",
+            out);
     if (group->ack != KEK_ACK_NONE)
         fputs(
             "! Warning: older IOS releases do not send RFC 8263 acknowledgements; set kek.ack = \"none\".\n",

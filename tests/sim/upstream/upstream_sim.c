@@ -60,7 +60,7 @@ static struct rig *open_at(struct addr at, uint64_t seed, struct upstream_source
     rig->rng = rng_seeded_init(&rig->seeded, seed);
     struct group_config *group = &rig->groups[0];
     *group = settings_group(LIFE_S);
-    group->replay_attribute = REPLAY_DEFAULT_ATTRIBUTE; /* A group that shares its keys opts out. */
+    group->replay_attribute = SAT_ATTR_REPLAY_DEFAULT; /* A group that shares its keys opts out. */
     if (settings_are(SETTINGS_VARIED))
         group->kek_lifetime_s = 3 * LIFE_S;
     settings_note_group(group);

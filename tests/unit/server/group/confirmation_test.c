@@ -155,10 +155,24 @@ static void an_eviction_skips_an_offline_member_when_it_is_expected_to(UNUSED vo
 static void a_member_that_has_long_been_silent_is_skipped_at_once(UNUSED void **state)
 {
     struct network *n = network_open(CLUSTER_LEVEL);
-    take_most_offline(n);
+    n->sites[3].offline = true;
     run(n, UINT64_C(1000) * 4 * REPORT_INTERVAL_S);
     remove_site(n, 0);
     assert_in_range(await_cut_off(n, 0), 1, FAST_MS);
+    network_close(n);
+}
+
+static void silence_during_an_outage_of_the_servers_is_not_counted(UNUSED void **state)
+{
+    struct network *n = network_open(CLUSTER_LEVEL);
+    n->sites[3].offline = true;
+    run(n, UINT64_C(1000) * 4 * REPORT_INTERVAL_S);
+    core_ready(n->rig->core, false);
+    run(n, 1000);
+    core_ready(n->rig->core, true);
+    run(n, 1000);
+    remove_site(n, 0);
+    assert_in_range(await_cut_off(n, 0), FAST_MS, OFFLINE_MS);
     network_close(n);
 }
 
@@ -517,6 +531,7 @@ int main(void)
         cmocka_unit_test(an_offline_member_delays_only_the_first_reset),
         cmocka_unit_test(an_eviction_skips_an_offline_member_when_it_is_expected_to),
         cmocka_unit_test(a_member_that_has_long_been_silent_is_skipped_at_once),
+        cmocka_unit_test(silence_during_an_outage_of_the_servers_is_not_counted),
         cmocka_unit_test(other_replacements_and_older_clusters_wait_for_an_offline_member),
         cmocka_unit_test(the_timers_keep_the_deadline),
         cmocka_unit_test(a_dialect_changes_neither_traffic_nor_the_deadline),

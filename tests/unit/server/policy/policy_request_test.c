@@ -693,9 +693,22 @@ static void only_an_explicit_setting_turns_anti_replay_off(UNUSED void **state)
     rig_free(rig);
 }
 
+static void deleting_a_window_keeps_anti_replay_whatever_the_members_are(UNUSED void **state)
+{
+    struct rig *rig = bootstrap();
+    struct rig_member member = {};
+    member_register(rig, &member, 13, 2); /* It sends no report. */
+    member_close(&member);
+    expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'replay': {'window_ms': 60000}}"), 200, "");
+    expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'replay': null}"), 200, "default, was 60000");
+    assert_int_equal(group_replay_window_ms(&rig_g1(rig)->record), 30000);
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(deleting_a_window_keeps_anti_replay_whatever_the_members_are),
         cmocka_unit_test(only_an_explicit_setting_turns_anti_replay_off),
         cmocka_unit_test(a_new_group_gets_a_reserve_unless_it_sets_a_timer_or_serves_routers),
         cmocka_unit_test(the_shown_policy_has_no_secrets_and_can_be_submitted_unchanged),
