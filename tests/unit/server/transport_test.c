@@ -1,5 +1,6 @@
 /* Who leaves a multicast group hears of it by the network that works: a change from multicast to unicast, by a rekey and by a new
  * beginning; and members that a new beginning did not reach by multicast. And one who hears nothing at all holds up nobody. */
+#include "proto/group/rekey_bundle.h"
 #include "tests/unit/server/fleet.h"
 
 static const struct endpoint group = {{AF_INET, {239, 1, 1, 1}}, GDOI_PORT};
@@ -75,6 +76,16 @@ static void a_new_beginning_that_leaves_multicast_calls_each(void **state)
     fleet_close(&f);
 }
 
+/* Counts the datagrams to a member, except the requests for a report that an eviction sends. */
+static size_t notices_waiting(const struct rig *rig, const struct endpoint *to)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < rig->wire_count; i++)
+        count += endpoint_equal(&rig->wire[i].path.peer, to) &&
+                 !bytes_equal((struct bytes){rig->wire[i].data, rig->wire[i].len}, rekey_report_hint());
+    return count;
+}
+
 static void who_did_not_hear_the_group_is_told_by_itself(void **state)
 {
     (void)state;
@@ -84,15 +95,15 @@ static void who_did_not_hear_the_group_is_told_by_itself(void **state)
     rig_pass(f.rig, 30000);
     assert_true(rig_waiting(f.rig, &group) >= 3); /* again and again, as a push is */
     for (size_t i = 0; i < MEMBERS; i++)
-        assert_int_equal(rig_waiting(f.rig, &f.m[i].at), 0);
+        assert_int_equal(notices_waiting(f.rig, &f.m[i].at), 0);
     rig_wire_clear(f.rig);
     for (size_t i = 1; i < MEMBERS; i++)
         assert_ok(member_pull(f.rig, &f.m[i], 3333));
     rig_wire_clear(f.rig);
     rig_pass(f.rig, 60000); /* the new key is in use by now */
-    assert_true(rig_waiting(f.rig, &f.m[0].at) >= 1);
+    assert_true(notices_waiting(f.rig, &f.m[0].at) >= 1);
     for (size_t i = 1; i < MEMBERS; i++)
-        assert_int_equal(rig_waiting(f.rig, &f.m[i].at), 0);
+        assert_int_equal(notices_waiting(f.rig, &f.m[i].at), 0);
     fleet_close(&f);
 }
 
