@@ -2,7 +2,7 @@
 # How long a removed router stays in a group on three key servers with default timers, in each direction, and what the others lose.
 #   tests/bench/revocation.sh [SIZES] [CASES]      default: "2 1000" "gdoi gcm multicast gikev2 offline"
 # SIZES count the members that remain: two routers with a data path, and agents without one (tests/torture/agent_crowd.c).
-# The last case is the baseline of the ratios. In "offline" one more member is unreachable, so the timers pace the reset.
+# The last case is the baseline of the ratios. In "offline" one more member is unreachable, and was in contact until then.
 # Prints figures and asserts nothing about time. Needs root.
 # Times start at "members remove". The agents' keys are sampled every 100 ms.
 set -eu

@@ -60,6 +60,8 @@ for n in 2 1; do
         add_to_group $n "coop = { priority = $n; refresh_s = 1; patience_s = 3; peers = ( { address = \"10.1.$((13 - n)).2\"; } ); };"
     elif [ $n = 1 ]; then
         add_to_group 1 'upstream = { servers = ( "10.1.12.2" ); };'
+    else
+        add_to_group 2 'replay = { window_ms = 0; };'
     fi
     start_ks $n
     netlab_gm_conf $n "10.1.$((10 + n)).2"
