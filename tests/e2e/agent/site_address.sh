@@ -61,7 +61,8 @@ check "the automatic choice applies meanwhile" netlab_wait 10 sends_from 1 192.1
 edit_agents 's/192.168.255.9/172.31.0.1/' 1
 check "so is an address outside the ACL" says 'site_address 172.31.0.1 is not inside the ACL' agent 1 -t
 
-# A state file of 0.6.0 lacks this companion.
+# A state file of 0.6.0 lacks this companion. A running agent would write it again.
+netlab_stop gm2
 require "router 2 has recorded that it may choose a loopback address" rm "$NETLAB_DIR/gm2.sock.state.site"
 require "it restarts without the setting" restart_with 2 ''
 check "an upgraded router keeps its first LAN address" netlab_wait 10 sends_from 2 192.168.14.1 192.168.13.10
