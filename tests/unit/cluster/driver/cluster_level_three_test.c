@@ -155,6 +155,15 @@ static void form_with_build(struct lab *lab, const struct level_build *build)
     lab_form_cluster(lab);
 }
 
+/* The first policy file would otherwise be checked against the previous release's level. */
+static void a_new_cluster_has_its_level_before_its_first_primary(void **state)
+{
+    struct lab *lab = *state;
+    ks_start(&lab->ks[0]);
+    wait_until(lab, node_knows_primary(lab->ks[0].cluster));
+    assert_int_equal(cluster_state(lab->ks[0].cluster)->level, OWN_LEVEL);
+}
+
 static void the_level_rises_when_the_last_server_is_upgraded(void **state)
 {
     struct lab *lab = *state;
@@ -271,6 +280,7 @@ int main(int argc, char **argv)
         LAB_TEST(a_heartbeat_of_an_old_version_is_ignored_and_logged_once),
         LAB_TEST(a_build_below_the_service_level_is_ignored_and_logged),
         LAB_TEST(a_heartbeat_of_a_later_version_is_accepted),
+        LAB_TEST(a_new_cluster_has_its_level_before_its_first_primary),
         LAB_TEST(the_level_rises_when_the_last_server_is_upgraded),
         LAB_TEST(the_level_waits_for_a_server_that_is_down),
         LAB_TEST(a_build_below_the_level_does_not_start),
