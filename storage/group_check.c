@@ -99,11 +99,6 @@ const char *group_sharing_conflict(const struct group_config *c)
     return NULL;
 }
 
-bool group_sets_replay(const struct group_config *c)
-{
-    return c->replay_attribute != 0 || c->replay_window_ms != 0;
-}
-
 const char *group_default_replay_conflict(const struct group_config *c)
 {
     static const struct gdoi_dialect standard;

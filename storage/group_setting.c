@@ -119,6 +119,11 @@ void setting_copy(const struct group_setting *s, struct group_config *to, const 
         to->replay_attribute = from->replay_attribute; /* It distinguishes "off" from the default. */
 }
 
+bool group_sets_replay(const struct group_config *c)
+{
+    return c->replay_attribute != 0 || c->replay_window_ms != 0;
+}
+
 bool setting_opts_out(const struct group_setting *s, const struct group_config *config)
 {
     return s->offset == offsetof(struct group_config, replay_window_ms) && config->replay_window_ms == 0 &&

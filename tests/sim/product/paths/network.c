@@ -143,7 +143,7 @@ static void on_probed(struct host *host, struct probe_round *round)
     for (size_t i = 0; i < round->arrival_count; i++) {
         unsigned family = draw(n, SITE_FAMILIES), site = draw(n, n->site_count), len = draw(n, UINT16_MAX);
         round->arrivals[i] =
-            (struct probe){probes_address(family, site, 0).addr, len % 4 == 0, (uint16_t)len, 0};
+            (struct probe){probes_address(family, site, 0).addr, len % 4 == 0, .len = (uint16_t)len};
     }
 }
 

@@ -70,8 +70,8 @@ static void run_timer(struct router *r, struct router *to)
         if (r->result == SENDING_YES && !to->is_deaf && probe->len <= r->limit &&
             addr_equal(&probe->peer, &to->site.addresses[0].addr) && seeded_below(100) >= r->loss_percent &&
             to->recorded.arrival_count < PROBE_ARRIVAL_MAX)
-            to->recorded.arrivals[to->recorded.arrival_count++] =
-                (struct probe){r->site.addresses[0].addr, probe->is_full_size, probe->len, probe->check_id};
+            to->recorded.arrivals[to->recorded.arrival_count++] = (struct probe){
+                r->site.addresses[0].addr, probe->is_full_size, probe->len, .check_id = probe->check_id};
     }
     round->is_listening = !r->is_deaf;
     round->arrival_count = r->recorded.arrival_count;
@@ -288,8 +288,8 @@ static void a_check_counts_probes_that_precede_its_order_even_with_probing_off(v
 
 static void receive_from_partner(uint16_t check_id)
 {
-    b.recorded.arrivals[b.recorded.arrival_count++] =
-        (struct probe){addr_v4(10, 0, a.site.addresses[0].addr.bytes[2], 2), true, FULL_LEN, check_id};
+    b.recorded.arrivals[b.recorded.arrival_count++] = (struct probe){
+        addr_v4(10, 0, a.site.addresses[0].addr.bytes[2], 2), true, FULL_LEN, .check_id = check_id};
 }
 
 static void a_check_counts_only_the_router_that_the_query_names(void **state)
