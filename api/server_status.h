@@ -81,8 +81,8 @@ struct api_health {
     uint64_t minority_ms; /* when service without a quorum ends, in cluster time; 0 unless that has started */
     struct api_group {
         uint32_t id;
-        bool has_third_party; /* A third-party router is a member. */
-        uint64_t minority_ms; /* as above */
+        bool has_third_party;                        /* A third-party router is a member. */
+        uint64_t minority_ms;                        /* as above */
         char replay_absence[API_REPLAY_ABSENCE_MAX]; /* why it has no anti-replay, or empty */
     } groups[GROUP_MAX];
     size_t group_count;

@@ -121,9 +121,12 @@ void silent_members_check(struct core *core, const struct ks_group *group, struc
     /* If most members are silent, the fault is probably on the servers' side. */
     if (roll.slow != 0 || roll.silent + roll.overdue == 0 || roll.answered < roll.silent + roll.overdue)
         return;
+    /* A server that has restarted meanwhile has forgotten the registrations that were in progress. */
+    const bool was_split =
+        core_cut_off_facts(core).is_split || core->manager->whole_since_ms > patience->since_ms;
     uint64_t due_ms = patience->since_ms + timing_reset_spread_ms(group) + RETURN_MS;
     if (roll.silent != 0)
-        due_ms = MAX(patience->since_ms + replacement_patience_ms(group, core_cut_off_facts(core).is_split),
+        due_ms = MAX(patience->since_ms + replacement_patience_ms(group, was_split),
                      patience->answered_ms + QUIET_MS);
     const struct command command = {.type = CMD_SILENT_SKIPPED,
                                     .time_ms = core_cluster_now(core),

@@ -113,9 +113,9 @@ struct estate {
     uint64_t frozen_until_ms;        /* The clocks of all servers are stopped until then. */
     unsigned sid_bits;               /* 0 with AES-CBC */
     bool has_default_replay;
-    bool has_wrong_clocks;           /* The wall clocks of the servers have been stepped. */
-    bool had_power_cut;              /* Too few servers kept their power to vouch for the history. */
-    uint64_t loss_allowed_ms;        /* what remains of SHORT_SID_LOSS_MS */
+    bool has_wrong_clocks;    /* The wall clocks of the servers have been stepped. */
+    bool had_power_cut;       /* Too few servers kept their power to vouch for the history. */
+    uint64_t loss_allowed_ms; /* what remains of SHORT_SID_LOSS_MS */
     void (*on_reconfigured)(struct estate *estate, int leader); /* may be NULL */
 
     struct known_tek teks[KEYS_MAX];

@@ -28,12 +28,12 @@ struct test_site {
     struct time_watch watch;
     struct clock clock;
     uint64_t mono_ms, wake_ms;
-    uint64_t deaf_until_ms; /* Datagrams from the server are lost until then. */
-    bool is_mute;           /* Datagrams to the server are lost. */
+    uint64_t deaf_until_ms;    /* Datagrams from the server are lost until then. */
+    bool is_mute;              /* Datagrams to the server are lost. */
     struct test_site *sibling; /* another router of its site, to which the WAN delivers its time notices */
     uint8_t site_notice[TIME_NOTICE_LEN]; /* the latest that it has broadcast */
     uint64_t lag_end_ms;
-    unsigned starts;        /* without a state file */
+    unsigned starts; /* without a state file */
 };
 
 struct capture {
