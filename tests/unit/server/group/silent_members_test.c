@@ -1,0 +1,57 @@
+/* How long an eviction waits for a member that does not answer. */
+#include "tests/unit/server/fleet.h"
+
+/* Resets the group. All members except the first register again. */
+static void start_eviction(struct fleet *f)
+{
+    *f = (struct fleet){.rig = rig_new()};
+    core_ready(f->rig->core, true);
+    rig_pass(f->rig, 2000);
+    rig_settle(f->rig);
+    for (size_t i = 0; i < MEMBERS; i++)
+        member_register(f->rig, &f->m[i], 14, (uint8_t)(10 + i));
+    struct command reset = {.type = CMD_KEYS_ASKED,
+                            .time_ms = rig_wall(f->rig),
+                            .u.keys_asked = {.group_id = rig_g1(f->rig)->record.id, .kind = REQUEST_RESET}};
+    rig_apply(f->rig, &reset, NULL, NULL);
+    rig_pass(f->rig, 1000);
+    rig_wire_clear(f->rig);
+    for (size_t i = 1; i < MEMBERS; i++)
+        assert_ok(member_pull(f->rig, &f->m[i], 3333));
+}
+
+static bool skips_within(struct fleet *f, uint32_t duration_ms)
+{
+    rig_pass(f->rig, duration_ms);
+    return rig_g1(f->rig)->keys.replacement.skips_silent;
+}
+
+static void a_silent_member_is_skipped_after_eight_seconds([[maybe_unused]] void **state)
+{
+    struct fleet f;
+    start_eviction(&f);
+    assert_false(skips_within(&f, 6000));
+    assert_true(skips_within(&f, 4000));
+    fleet_close(&f);
+}
+
+static void a_brief_absence_of_a_server_leaves_time_for_a_failover([[maybe_unused]] void **state)
+{
+    struct fleet f;
+    start_eviction(&f);
+    f.rig->contact = CONTACT_SPLIT;
+    rig_pass(f.rig, 1500);
+    f.rig->contact = CONTACT_WHOLE;
+    assert_false(skips_within(&f, 16000));
+    assert_true(skips_within(&f, 5000));
+    fleet_close(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_silent_member_is_skipped_after_eight_seconds),
+        cmocka_unit_test(a_brief_absence_of_a_server_leaves_time_for_a_failover),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
