@@ -357,7 +357,7 @@ static void members_converge_after_any_clock_fault(void **state)
         struct network *n = network_open(seed);
         disturb(n);
         for (size_t i = 0; i < SITES && seed % 2 == 0; i++)
-            n->sites[i].lag_end_ms = n->sites[i].mono_ms + (2 * CONVERGED_MS) + LAG_MS;
+            n->sites[i].lag_end_ms = n->sites[i].mono_ms + (2 * (uint64_t)CONVERGED_MS) + LAG_MS;
         run(n, PROBE_MS * draw(n, 3));
         for (size_t i = 0; i < SITES; i++)
             if (draw(n, 2) == 0)
