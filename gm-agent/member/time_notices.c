@@ -30,8 +30,8 @@ static bool encode(const struct tek *tek, uint32_t time_s, uint8_t out[TIME_NOTI
     return true;
 }
 
-/* Returns false if the notice is not valid. */
-static bool adopt(struct time_notices *notices, struct bytes notice)
+/* Returns its key, or NULL if the notice is not valid. */
+static const struct tek_entry *adopt(struct time_notices *notices, struct bytes notice)
 {
     uint8_t expected[TIME_NOTICE_LEN];
     struct reader r = reader_over(notice);
@@ -39,11 +39,11 @@ static bool adopt(struct time_notices *notices, struct bytes notice)
     const uint32_t time_s = read_u32(&r);
     if (key == NULL || notice.len != TIME_NOTICE_LEN || !encode(&key->tek, time_s, expected) ||
         !secret_equal(BYTES_OF(expected), notice))
-        return false;
+        return NULL;
     const uint64_t step_us = gm_time_raise(notices->time, key->tek.spi, (uint64_t)US_PER_S * time_s);
     if (step_us != 0)
         event(GM_TIME_NOTICE, notices->env->config->group_name, (unsigned long long)(step_us / US_PER_S));
-    return true;
+    return key;
 }
 
 void time_notices_on_site_notice(struct time_notices *notices, struct bytes frame)
@@ -67,7 +67,8 @@ void time_notices_on_sample(struct time_notices *notices, const struct time_chec
     notices->heard = check->heard;
     struct agent_effects *out = notices->env->out;
     for (const struct heard_notice *n = check->notices; n < check->notices + TIME_NOTICE_MAX; n++) {
-        if (n->heard <= since || !adopt(notices, BYTES_OF(n->notice)))
+        const struct tek_entry *key = n->heard > since ? adopt(notices, BYTES_OF(n->notice)) : NULL;
+        if (key == NULL || (out->has_site_notice && key->tek.spi != notices->keys->teks.out_spi))
             continue;
         memcpy(out->site_notice, n->notice, TIME_NOTICE_LEN);
         out->has_site_notice = true;
@@ -81,16 +82,30 @@ void time_notices_on_sample(struct time_notices *notices, const struct time_chec
     }
 }
 
+static void request_notice(const struct time_notices *notices, const struct late_sender *late, uint32_t spi,
+                           struct probe_round *round)
+{
+    const struct tek_entry *key = find_key(notices, spi);
+    const uint32_t time_s = (uint32_t)(gm_time_under_key_us(notices->time, spi) / US_PER_S);
+    struct probe probe = {.peer = late->src, .len = PROBE_NOTICE_LEN, .is_notice = true};
+    if (!addr_is_multicast(&late->dst))
+        probe.fallback_source = late->dst;
+    if (key != NULL && encode(&key->tek, time_s, probe.notice))
+        round->requests[round->request_count++] = probe;
+}
+
 void time_notices_request(struct time_notices *notices, struct probe_round *round)
 {
+    const struct tek_table *teks = &notices->keys->teks;
+    size_t spare = TIME_NOTICES_PER_SAMPLE - notices->late_count;
     for (const struct late_sender *late = notices->late; late < notices->late + notices->late_count; late++) {
         const struct tek_entry *key = find_key(notices, late->spi);
-        const uint32_t time_s = (uint32_t)(gm_time_under_key_us(notices->time, late->spi) / US_PER_S);
-        struct probe probe = {.peer = late->src, .len = PROBE_NOTICE_LEN, .is_notice = true};
-        if (!addr_is_multicast(&late->dst))
-            probe.fallback_source = late->dst;
-        if (key != NULL && encode(&key->tek, time_s, probe.notice))
-            round->requests[round->request_count++] = probe;
+        if (key == NULL)
+            continue;
+        request_notice(notices, late, late->spi, round);
+        /* The sender would otherwise be late again when it switches to a key that it already has. */
+        for (key++; key < teks->entries + teks->count && spare > 0; key++, spare--)
+            request_notice(notices, late, key->tek.spi, round);
     }
     notices->late_count = 0;
 }

@@ -1,6 +1,6 @@
 /* time_notices.h - members correct each other's pseudotime, so that a late sender needs no key server.
  *
- * A member that receives a late packet sends its source a time notice for that packet's key, inside an encrypted probe
+ * A member that receives a late packet sends its source a time notice for its key and each later one, in encrypted probes
  * (probe_packet.h). The WAN may deliver it to another router of the sender's site, so the recipient repeats it on its
  * LANs, where it is called a site notice.
  *
@@ -32,7 +32,7 @@ struct time_notices {
 void time_notices_on_sample(struct time_notices *notices, const struct time_check *check);
 void time_notices_on_site_notice(struct time_notices *notices,
                                  struct bytes frame); /* ignores an invalid one */
-/* Adds a notice for each late sender. */
+/* Adds the notices for the late senders, at most TIME_NOTICES_PER_SAMPLE. */
 void time_notices_request(struct time_notices *notices, struct probe_round *round);
 
 #endif
