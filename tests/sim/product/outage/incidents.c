@@ -94,8 +94,14 @@ static void pause_branch(struct trial *t)
 {
     struct trial_site *site = sites_draw(t, t->in_service);
     const uint64_t recovery_ms = health_recovery_ms(t->sim), margin_ms = 2 * MINUTE_MS + SETTLE_MS;
-    while (outbound_key_left_ms(&site->host) < margin_ms + MINUTE_MS)
+    const size_t last_key = t->key_count + 2;
+    while (outbound_key_left_ms(&site->host) < margin_ms + MINUTE_MS) {
+        if (t->key_count > last_key) {
+            tally("case", "the keys are too short for a branch's pause");
+            return;
+        }
         advance(t, SECOND_MS);
+    }
     const uint64_t duration_ms =
         MINUTE_MS / 2 + draw(t, (outbound_key_left_ms(&site->host) - margin_ms) >> draw(t, 3) * 4);
     sim_trace(t->sim, "member %u: pauses for %llu ms", site->index, (unsigned long long)duration_ms);
