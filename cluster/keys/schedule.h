@@ -36,8 +36,7 @@ uint64_t schedule_group(const struct ks_state *state, const struct ks_group *gro
  * retransmissions (timing_retransmit_s) have been sent. */
 bool schedule_is_waiting(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
 /* True if that rekey does not wait for the current one. An immediate group reset waits only for a rekey that
- * carries a KEK, because members without that KEK could not read it. An eviction among agents also waits for
- * one whose last retransmission is near. */
-bool schedule_preempts_push(const struct ks_group *group, const struct rekey_due *due, uint64_t now_ms);
+ * carries a KEK, because members without that KEK could not read it. */
+bool schedule_preempts_push(const struct ks_group *group, const struct rekey_due *due);
 
 #endif

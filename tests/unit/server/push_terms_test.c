@@ -92,12 +92,11 @@ static void fewer_repeats_are_for_the_next_push(void **state)
     assert_int_equal(config.retransmit_count, 2);
     config.retransmit_count = 1;
     rig_set_g1(f.rig, &config);
-    rig_pass(f.rig, 1000 * config.retransmit_s * 2 - 2000); /* An earlier reset would replace the push. */
     struct command begin = {.type = CMD_KEYS_ASKED,
                             .time_ms = rig_wall(f.rig),
                             .u.keys_asked = {.group_id = group->record.id, .kind = REQUEST_RESET}};
     apply_now(f.rig, &begin);
-    rig_pass(f.rig, 2000);
+    rig_pass(f.rig, 1000 * config.retransmit_s * 2);
     assert_true(group->pushing && group->rekey.seq == seq);
     rig_pass(f.rig, 2000);
     assert_true(!group->pushing && group->keys.notice_count == 1);
