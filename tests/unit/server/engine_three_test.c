@@ -391,6 +391,8 @@ static void form_with_reporters(struct lab *t, struct upper u[SERVERS], uint16_t
     for (size_t i = 0; i < SERVERS; i++)
         upper_open(&u[i], &t->ks[i]);
     u[0].group.tek_lifetime_s = 1000;
+    /* With the default anti-replay, these members would cause a rekey to a format that they support. */
+    u[0].group.replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
     lab_form_cluster(t);
     wait_until(t, g1(t) != NULL && g1(t)->record.has_kek);
     for (size_t n = 0; n < REPORTERS; n++) {
@@ -500,10 +502,8 @@ static void a_follower_commits_the_reports_that_the_leader_missed(void **state)
 
 int main(int argc, char **argv)
 {
-    bool loud = argc > 1 && strcmp(argv[1], "-v") == 0;
-    if (loud && event_add_sink(event_sink_stderr, NULL) != E_OK)
+    if (!lab_parse_arguments(argc, argv))
         return 1;
-#define LAB_TEST(test) cmocka_unit_test_setup_teardown(test, lab_setup, lab_teardown)
     const struct CMUnitTest tests[] = {
         LAB_TEST(a_primary_whose_rekeys_are_not_made_loses_the_role),
         LAB_TEST(a_primary_whose_threads_do_not_answer_loses_the_role),
