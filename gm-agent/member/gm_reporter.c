@@ -66,6 +66,7 @@ static struct member_report make_report(struct agent *agent)
                                    .interval_s = (uint16_t)(gm_reports_interval_ms(reports) / 1000),
                                    .time = gm_time_for_report(&agent->time),
                                    .replay_formats = gm_keys_replay_formats(&agent->keys),
+                                   .is_routine = !reports->was_hinted && !agent->config->gikev2,
                                    .servers = learned_server_tags(&agent->learned, &agent->addresses),
                                    .covered = agent->health.covered,
                                    .wall_s = agent->env.wall_s};
@@ -154,6 +155,7 @@ void gm_reporter_on_timer(struct agent *agent)
 void gm_reporter_on_hint(struct agent *agent)
 {
     struct gm_reports *reports = &agent->reports;
+    reports->was_hinted = true;
     if (agent->phase != GM_REGISTERING || agent->config->gikev2)
         gm_reports_on_hint(reports);
     else if (reports->supported && gm_ike_has_sa(&agent->ike) && reports->tries < GM_REPORT_TRIES &&

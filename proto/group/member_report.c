@@ -5,6 +5,8 @@
 static const uint8_t report_tag[8] = {'q', 'u', 'o', 'r', 'a', 't', 'e', '2'};
 static const uint8_t answer_tag[8] = {'q', 'u', 'o', 'r', 'a', 't', 'e', '3'};
 
+constexpr uint8_t ROUTINE_BIT = 0x40; /* It shares the byte of the anti-replay formats. */
+
 const char *report_datapath_name(enum report_datapath state)
 {
     static const char *const names[] = {"unknown", "works", "failed", "closed", "open", "none"};
@@ -72,8 +74,8 @@ void member_report_encode(struct writer *w, const struct member_report *report)
     if (report->interval_s == 0 || report->keys.in_count == 0)
         return;
     key_status_write(w, &report->keys);
-    bool has_problem =
-        report->problem != REPORT_PROBLEM_NONE || report->replay_formats != 0 || report->has_site;
+    const uint8_t bits = report->replay_formats | (report->is_routine ? ROUTINE_BIT : 0);
+    bool has_problem = report->problem != REPORT_PROBLEM_NONE || bits != 0 || report->has_site;
     if (report->time.pseudotime_us == 0 && report->servers.count == 0 && !has_problem)
         return;
     write_u64(w, report->time.pseudotime_us);
@@ -84,8 +86,8 @@ void member_report_encode(struct writer *w, const struct member_report *report)
         write_u32(w, report->servers.tags[i]);
     if (has_problem)
         write_u8(w, (uint8_t)report->problem);
-    if (report->replay_formats != 0 || report->has_site)
-        write_u8(w, report->replay_formats);
+    if (bits != 0 || report->has_site)
+        write_u8(w, bits);
     if (report->has_site) {
         site_write(w, &report->site);
         path_report_write(w, &report->paths);
@@ -107,7 +109,9 @@ static void read_optional_fields(struct reader *r, struct member_report *out)
         out->servers.tags[out->servers.count++] = read_u32(r);
     uint8_t problem = reader_left(r) > 0 ? read_u8(r) : REPORT_PROBLEM_NONE;
     out->problem = problem < REPORT_PROBLEM_COUNT ? (enum report_problem)problem : REPORT_PROBLEM_TRAFFIC;
-    out->replay_formats = reader_left(r) > 0 ? read_u8(r) : 0;
+    const uint8_t bits = reader_left(r) > 0 ? read_u8(r) : 0;
+    out->replay_formats = bits & (uint8_t)~ROUTINE_BIT;
+    out->is_routine = (bits & ROUTINE_BIT) != 0;
     out->has_site = reader_left(r) > 0;
     if (out->has_site) {
         site_read(r, &out->site);

@@ -10,7 +10,7 @@
  *           | optionally the pseudotime under its outbound key in microseconds (8), and 1 if it needs a new key, else 0 (1)
  *           | optionally the key servers that it knows: count (1), tags (4 each). The pseudotime before them may be 0.
  *           | optionally the kind of its problem (1). The count before it may be 0.
- *           | optionally the anti-replay formats that its data path supports, as bits (1)
+ *           | optionally the anti-replay formats that its data path supports, as bits; 0x40 marks a routine report (1)
  *           | optionally its site (site.h) and its paths (path_report.h), and then optionally a routing
  *             session that the ACL covers (covered_session.h)
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
@@ -92,6 +92,7 @@ struct member_report {
     struct server_tags servers;  /* configured and learned; sent only with keys; empty: not sent */
     enum report_problem problem; /* sent only with keys */
     uint8_t replay_formats;      /* of REPLAY_FORMAT_BIT; sent only with keys; 0: not sent */
+    bool is_routine; /* No hint has prompted it, so the member may be unable to hear the servers. */
     bool has_site;               /* The next two are sent, but only with keys. */
     struct site site;            /* without a host name if the member has yet to examine its router */
     struct path_report paths;

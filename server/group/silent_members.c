@@ -1,7 +1,8 @@
 /* silent_members.c - lets an eviction proceed without the members that have neither registered nor confirmed.
  *
  * On a slow and lossy link, a registration can take longer than the wait. The servers therefore ask the missing
- * members for a report, which needs only one datagram to arrive. If one does, the eviction keeps waiting.
+ * members for a report, which needs only one datagram to arrive. If one does, the eviction keeps waiting. A
+ * routine report does not count: its sender may receive nothing, or be about to stop.
  *
  * The decision reads only committed answers, which a removed router cannot forge. It only brings the deletion of the
  * old keys forward, so the timers remain the upper bound. */

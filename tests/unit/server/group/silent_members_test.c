@@ -1,4 +1,5 @@
 /* How long an eviction waits for a member that does not answer. */
+#include "server/group/group_internal.h"
 #include "tests/unit/server/fleet.h"
 
 /* Resets the group. All members except the first register again. */
@@ -47,11 +48,41 @@ static void a_brief_absence_of_a_server_leaves_time_for_a_failover([[maybe_unuse
     fleet_close(&f);
 }
 
+static bool skips_after_a_report(bool is_routine)
+{
+    struct fleet f;
+    uint8_t request[REPORT_LEN_MAX], reply[ISAKMP_MESSAGE_MAX];
+    struct writer w = writer_over(request, sizeof(request)), r = writer_over(reply, sizeof(reply));
+    start_eviction(&f);
+    rig_pass(f.rig, 3000);
+    member_report_encode(&w, &(struct member_report){.number = 1,
+                                                     .group = identity_from_number(3333),
+                                                     .build.level = PEER_LEVEL,
+                                                     .terms_digest = 1,
+                                                     .interval_s = REPORT_INTERVAL_S,
+                                                     .keys = {.in = {1}, .in_count = 1},
+                                                     .is_routine = is_routine});
+    const struct identity sender = identity_from_addr(&f.m[0].at.addr);
+    assert_true(member_status_report(f.rig->core, &sender, &(struct x509_path){}, &f.m[0].at.addr,
+                                     writer_bytes(&w), &r));
+    const bool skips = skips_within(&f, 7000);
+    assert_non_null(ks_group_member(rig_g1(f.rig), &sender)->report);
+    fleet_close(&f);
+    return skips;
+}
+
+static void only_a_requested_report_extends_the_wait([[maybe_unused]] void **state)
+{
+    assert_false(skips_after_a_report(false));
+    assert_true(skips_after_a_report(true));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_silent_member_is_skipped_after_eight_seconds),
         cmocka_unit_test(a_brief_absence_of_a_server_leaves_time_for_a_failover),
+        cmocka_unit_test(only_a_requested_report_extends_the_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
