@@ -21,12 +21,15 @@ bool default_replay_is_absent_router(const struct absence_record *absence)
     return absence->build.level == PEER_FOREIGN;
 }
 
-static bool suits_all_members(const struct ks_group *group)
+/* With awaits_reports, an agent that has yet to report counts as unsuitable. */
+static bool suits_all_members(const struct ks_group *group, bool awaits_reports)
 {
     const struct ks_member *member;
-    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
-        if (!default_replay_suits_member(member))
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        const bool is_unknown = member->report == NULL && member->record.peer_level != PEER_FOREIGN;
+        if (is_unknown ? awaits_reports : !default_replay_suits_member(member))
             return false;
+    }
     const struct absence_record *absence;
     for (size_t at = 0; (absence = map_next(&group->absent, &at)) != NULL;)
         if (default_replay_is_absent_router(absence))
@@ -50,7 +53,7 @@ void default_replay_review(const struct ks_apply *a, struct ks_group *group, boo
         !group->record.has_kek || group->record.distributed_version != group->record.policy_version;
     if (default_replay_conflict(group) != NULL)
         *state = DEFAULT_REPLAY_PENDING;
-    else if (had_window ? group->iv_only_members == 0 : is_rekeying && suits_all_members(group))
+    else if ((had_window || is_rekeying) && suits_all_members(group, !had_window))
         *state = DEFAULT_REPLAY_ON;
 }
 

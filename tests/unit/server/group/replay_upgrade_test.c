@@ -88,6 +88,31 @@ static void a_third_party_router_prevents_it(UNUSED void **state)
     network_close(n);
 }
 
+static void undoing_a_window_leaves_the_default_only_to_agents(UNUSED void **state)
+{
+    static struct rig_member router;
+    for (int has_router = 0; has_router < 2; has_router++) {
+        struct network *n = open_old();
+        if (has_router)
+            register_router(n->rig, &router);
+        rig_upgrade(n->rig, DEFAULT_REPLAY_LEVEL);
+        run(n, SETTLE_MS);
+        struct group_config config = n->rig->groups[0];
+        config.replay_window_ms = 60000;
+        config.replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
+        rig_set_g1(n->rig, &config);
+        run(n, SETTLE_MS);
+        config.replay_window_ms = config.replay_attribute = 0;
+        struct command undo = {
+            .type = CMD_GROUP_SET, .time_ms = rig_wall(n->rig), .u.group_set.config = &config};
+        n->rig->state.policy.revision_count = 0; /* A command outside a revision is then accepted. */
+        rig_apply(n->rig, &undo, NULL, NULL);
+        assert_int_equal(group_replay_window_ms(&rig_g1(n->rig)->record), has_router ? 0 : 30000);
+        network_close(n);
+    }
+    member_close(&router);
+}
+
 static void a_group_that_once_had_the_setting_has_chosen(UNUSED void **state)
 {
     char dir[] = "/tmp/quorate-replay-XXXXXX";
@@ -127,6 +152,7 @@ int main(void)
         cmocka_unit_test(it_waits_for_an_unsuitable_agent),
         cmocka_unit_test(it_waits_for_a_cut_off_member_until_it_returns_or_its_keys_expire),
         cmocka_unit_test(a_third_party_router_prevents_it),
+        cmocka_unit_test(undoing_a_window_leaves_the_default_only_to_agents),
         cmocka_unit_test(a_group_that_once_had_the_setting_has_chosen),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -693,7 +693,7 @@ static void only_an_explicit_setting_turns_anti_replay_off(UNUSED void **state)
     rig_free(rig);
 }
 
-static void deleting_a_window_keeps_anti_replay_whatever_the_members_are(UNUSED void **state)
+static void deleting_a_window_keeps_anti_replay_before_agents_report(UNUSED void **state)
 {
     struct rig *rig = bootstrap();
     struct rig_member member = {};
@@ -708,7 +708,7 @@ static void deleting_a_window_keeps_anti_replay_whatever_the_members_are(UNUSED 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(deleting_a_window_keeps_anti_replay_whatever_the_members_are),
+        cmocka_unit_test(deleting_a_window_keeps_anti_replay_before_agents_report),
         cmocka_unit_test(only_an_explicit_setting_turns_anti_replay_off),
         cmocka_unit_test(a_new_group_gets_a_reserve_unless_it_sets_a_timer_or_serves_routers),
         cmocka_unit_test(the_shown_policy_has_no_secrets_and_can_be_submitted_unchanged),
