@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "gm-agent/member/gm_round.h"
+#include "proto/group/rekey_bundle.h"
 
 _Static_assert((int)TEK_TABLE_MAX <= (int)KEY_STATUS_SPI_MAX, "a status lists every TEK");
 
@@ -66,7 +67,8 @@ static struct member_report make_report(struct agent *agent)
                                    .interval_s = (uint16_t)(gm_reports_interval_ms(reports) / 1000),
                                    .time = gm_time_for_report(&agent->time),
                                    .replay_formats = gm_keys_replay_formats(&agent->keys),
-                                   .is_routine = !reports->was_hinted && !agent->config->gikev2,
+                                   .is_routine = agent->env.now_ms >= reports->hinted_until_ms &&
+                                                 !agent->config->gikev2,
                                    .servers = learned_server_tags(&agent->learned, &agent->addresses),
                                    .covered = agent->health.covered,
                                    .wall_s = agent->env.wall_s};
@@ -155,7 +157,7 @@ void gm_reporter_on_timer(struct agent *agent)
 void gm_reporter_on_hint(struct agent *agent)
 {
     struct gm_reports *reports = &agent->reports;
-    reports->was_hinted = true;
+    reports->hinted_until_ms = agent->env.now_ms + REPORT_HINT_FRESH_MS;
     if (agent->phase != GM_REGISTERING || agent->config->gikev2)
         gm_reports_on_hint(reports);
     else if (reports->supported && gm_ike_has_sa(&agent->ike) && reports->tries < GM_REPORT_TRIES &&

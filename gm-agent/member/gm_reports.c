@@ -67,7 +67,6 @@ void gm_reports_on_answer(struct gm_reports *reports, const struct report_answer
     reports->clock_known = answer->wall_s != 0 && env->wall_s != 0;
     reports->ahead_s = reports->clock_known ? (int64_t)(env->wall_s - answer->wall_s) : 0;
     reports->answered_ms = env->now_ms;
-    reports->was_hinted = false;
     reports->lacks_quorum = answer->no_quorum;
     if (!answer->no_quorum) /* The IKE SA has outlasted the rounds that tried to replace it. */
         reports->failed_rounds = 0;

@@ -21,7 +21,7 @@ struct gm_reports {
     bool supported;           /* The server of the latest IKE SA accepts reports. */
     bool status_changed;      /* since the latest report */
     bool is_urgent;           /* A key server is waiting for that change. */
-    bool was_hinted;          /* A hint has arrived since the latest answer. */
+    uint64_t hinted_until_ms; /* Reports until then show that a hint has arrived. */
     uint64_t due_ms, sent_ms; /* when the next report is due, and when the latest was sent or 0 */
     bool is_checking;         /* An operator awaits a new IKE SA and the answer to its first report. */
     uint64_t sa_ms;           /* when the latest IKE SA was adopted */

@@ -14,5 +14,7 @@ struct bytes rekey_bundle_next(struct bytes *rest);
 struct bytes rekey_liveness_hint(void);
 /* An unprotected datagram that prompts a GDOI agent to send a status report. Static. */
 struct bytes rekey_report_hint(void);
+/* A report that an agent sends this long after the latest hint is a routine one (member_report.h). */
+constexpr uint64_t REPORT_HINT_FRESH_MS = 2000;
 
 #endif

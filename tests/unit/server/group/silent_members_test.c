@@ -48,13 +48,13 @@ static void a_brief_absence_of_a_server_leaves_time_for_a_failover([[maybe_unuse
     fleet_close(&f);
 }
 
-static bool skips_after_a_report(bool is_routine)
+static bool skips_after_a_report(uint32_t delay_ms, bool is_routine)
 {
     struct fleet f;
     uint8_t request[REPORT_LEN_MAX], reply[ISAKMP_MESSAGE_MAX];
     struct writer w = writer_over(request, sizeof(request)), r = writer_over(reply, sizeof(reply));
     start_eviction(&f);
-    rig_pass(f.rig, 3000);
+    rig_pass(f.rig, delay_ms);
     member_report_encode(&w, &(struct member_report){.number = 1,
                                                      .group = identity_from_number(3333),
                                                      .build.level = PEER_LEVEL,
@@ -65,7 +65,7 @@ static bool skips_after_a_report(bool is_routine)
     const struct identity sender = identity_from_addr(&f.m[0].at.addr);
     assert_true(member_status_report(f.rig->core, &sender, &(struct x509_path){}, &f.m[0].at.addr,
                                      writer_bytes(&w), &r));
-    const bool skips = skips_within(&f, 7000);
+    const bool skips = skips_within(&f, 10000 - delay_ms);
     assert_non_null(ks_group_member(rig_g1(f.rig), &sender)->report);
     fleet_close(&f);
     return skips;
@@ -73,8 +73,9 @@ static bool skips_after_a_report(bool is_routine)
 
 static void only_a_requested_report_extends_the_wait([[maybe_unused]] void **state)
 {
-    assert_false(skips_after_a_report(false));
-    assert_true(skips_after_a_report(true));
+    assert_false(skips_after_a_report(3000, false));
+    assert_true(skips_after_a_report(3000, true));
+    assert_true(skips_after_a_report(500, false)); /* Its hint preceded the eviction. */
 }
 
 int main(void)
