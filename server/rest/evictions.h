@@ -10,10 +10,12 @@
  * lack the counts of members. */
 json_t *evictions_group_json(struct cut_off_facts facts, const struct ks_group *group,
                              const struct eviction_progress *progress);
-/* Describes a group whose traffic keys only external key servers can replace. */
 /* When the eviction should end if every member is either prompt or offline. */
 uint64_t evictions_expected_ms(struct cut_off_facts facts, const struct ks_group *group,
                                const struct eviction_progress *progress);
+/* The same as a JSON time, for the group with that name. It is null if no eviction is under way. */
+json_t *evictions_expected_json(struct cut_off_facts facts, const char *group_name);
+/* Describes a group whose traffic keys only external key servers can replace. */
 json_t *evictions_external_json(const struct ks_group *group);
 /* Appends the deleted groups whose exposed keys are still in use and, if with_done is set, those that have
  * completed a key replacement. Returns when the last exposed key is deleted or expires, or now_ms. */

@@ -11,8 +11,11 @@ static void render_schedule(FILE *out, const json_t *answer)
         fprintf(out, "The request is queued: %s.\n", text_at(answer, "waits_for"));
     else if (true_at(answer, "joined"))
         fprintf(out, "The request is queued until the current key change completes.\n");
+    if (is_there(answer, "expected"))
+        fprintf(out, "The key change is expected to end by %s.\n", text_at(answer, "expected"));
     if (is_there(answer, "in_use"))
-        fprintf(out, "gm-agent members switch to the new key by %s", text_at(answer, "in_use"));
+        fprintf(out, "%sgm-agent members switch to the new key by %s",
+                is_there(answer, "expected") ? "At the latest, " : "", text_at(answer, "in_use"));
     if (is_there(answer, "in_use") && is_there(answer, "old_end"))
         fprintf(out, "; the old keys expire at %s", text_at(answer, "old_end"));
     if (is_there(answer, "in_use"))

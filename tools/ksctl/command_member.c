@@ -42,6 +42,8 @@ static void render_removal(FILE *out, const json_t *answer)
             json_is_false(json_object_get(answer, "replaces_keys"))
                 ? "This command starts no key change."
                 : "The remaining members will change keys.");
+    if (true_at(answer, "replaces_keys") && is_there(answer, "expected"))
+        fprintf(out, "Access is expected to end by %s.\n", text_at(answer, "expected"));
     if (json_is_false(json_object_get(answer, "was_registered")))
         fprintf(out,
                 "Warning: this member was NOT registered in the group%s. If you meant a different member, "
