@@ -91,8 +91,7 @@ void attempts_read(struct health *health)
         if (health_causes[kinds[o->kind].cause].scope != SCOPE_REGISTRATION ||
             !is_reported(health, &o->address))
             continue;
-        attempts[count].address = o->address;
-        attempts[count].branch_tag = o->branch_tag;
+        attempts[count] = (struct health_attempt){.address = o->address, .branch_tag = o->branch_tag};
         observation_judge(health, o, &attempts[count++].verdict);
     }
     qsort(attempts, count, sizeof(*attempts), by_address);

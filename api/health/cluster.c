@@ -182,9 +182,10 @@ struct health *health_open(const struct api_options *server, const struct addr *
 struct health *health_open_logged(const struct api_options *server, const struct addr *only,
                                   struct problem_log *log)
 {
-    struct health *health = calloc(1, sizeof(*health));
+    struct health *health = malloc(sizeof(*health));
     if (health == NULL)
         return NULL;
+    memset(health, 0, offsetof(struct health, observations.list));
     health->options = server;
     health->log = log;
     health->now_ms = server->now_ms(server->context);

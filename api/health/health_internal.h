@@ -115,13 +115,11 @@ struct health {
     struct addr only;
     struct api_health server;
     struct api_cluster cluster;
-    struct api_observations observations;
     struct path_map *paths; /* may be NULL */
     struct health_server servers[KS_NODE_MAX + 1];
     size_t server_count;
     unsigned failures_tolerated; /* of key servers, beyond those that have failed already */
     bool host_failure_tolerated; /* Any one host can fail, with all the key servers that run on it. */
-    struct health_attempt attempts[API_OBSERVATION_MAX]; /* sorted by address */
     size_t attempt_count;
     const struct health_attempt *tagged[API_OBSERVATION_MAX]; /* the latest for each tag, sorted by tag */
     size_t tagged_count;
@@ -141,6 +139,9 @@ struct health {
     uint32_t sites, verified_sites;
     json_t *warnings;
     bool out_of_memory;
+    /* These lists are large and mostly empty, so each entry is initialized when it is added. */
+    struct api_observations observations;
+    struct health_attempt attempts[API_OBSERVATION_MAX]; /* sorted by address */
 };
 
 /* cause.c */

@@ -1,6 +1,7 @@
 /* server.c - one key server: what server/daemon is in ksd, with a way to die. */
 #include <errno.h>
 #include <fcntl.h>
+#include <openssl/x509.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -24,6 +25,28 @@ err_t __wrap_wal_open(struct wal **out, const struct wal_options *options, const
     struct wal_options small = *options;
     small.segment_len = SIM_SEGMENT;
     return __real_wal_open(out, &small, reader, report);
+}
+
+/* Every evaluation of health parses the cluster's CA certificate, which would take a tenth of a long run. */
+__typeof__(d2i_X509) __real_d2i_X509, __wrap_d2i_X509;
+X509 *__wrap_d2i_X509(X509 **out, const unsigned char **in, long len)
+{
+    static uint8_t last[CA_CERT_MAX];
+    static long last_len;
+    static X509 *parsed;
+    const unsigned char *der = *in;
+    if (out == NULL && parsed != NULL && len == last_len && memcmp(der, last, (size_t)len) == 0) {
+        *in += len;
+        return X509_up_ref(parsed) == 1 ? parsed : NULL;
+    }
+    X509 *x509 = __real_d2i_X509(out, in, len);
+    if (x509 != NULL && *in == der + len && len <= CA_CERT_MAX && X509_up_ref(x509) == 1) {
+        X509_free(parsed);
+        parsed = x509;
+        last_len = len;
+        memcpy(last, der, (size_t)len);
+    }
+    return x509;
 }
 
 /* ---- clock ---- */
