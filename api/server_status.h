@@ -49,9 +49,9 @@ struct api_disk {
     uint64_t free_bytes, size_bytes;
 };
 
-/* The status of this server. */
 enum { API_REPLAY_ABSENCE_MAX = 128 };
 
+/* The status of this server. */
 struct api_health {
     bool live;              /* The event loop ran within the last few seconds. */
     bool credentials_stale; /* It has lacked a quorum for too long to rule out a revocation. */

@@ -24,17 +24,12 @@ enum {
     WAKES_PER_CHECK = 200,
 };
 
-static void on_committed([[maybe_unused]] void *context, [[maybe_unused]] const struct apply_result *result)
-{
-    /* The next check repeats a lost command. */
-}
-
 static void propose(struct core *core, const struct ks_group *group, enum default_replay state)
 {
     const struct command command = {.type = CMD_DEFAULT_REPLAY,
                                     .time_ms = core_cluster_now(core),
                                     .u.default_replay = {group->record.id, state}};
-    IGNORE(core_propose(core, &command, on_committed, NULL));
+    IGNORE(core_propose(core, &command, core_ignore_result, NULL));
 }
 
 /* ---- The history ---- */

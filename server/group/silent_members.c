@@ -93,11 +93,6 @@ static struct roll call_roll(const struct core *core, const struct ks_group *gro
     return roll;
 }
 
-static void on_committed([[maybe_unused]] void *context, [[maybe_unused]] const struct apply_result *result)
-{
-    /* The next check repeats a lost command. */
-}
-
 void silent_members_check(struct core *core, const struct ks_group *group, struct patience *patience)
 {
     const struct key_replacement *r = &group->keys.replacement;
@@ -133,7 +128,7 @@ void silent_members_check(struct core *core, const struct ks_group *group, struc
                                     .time_ms = core_cluster_now(core),
                                     .u.silent_skipped = {group->record.id, r->seq}};
     if (core->now_ms >= due_ms)
-        IGNORE(core_propose(core, &command, on_committed, NULL));
+        IGNORE(core_propose(core, &command, core_ignore_result, NULL));
 }
 
 void silent_members_log(const struct ks_group *group)

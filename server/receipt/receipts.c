@@ -48,10 +48,6 @@ static bool is_from_replaced_cluster(const struct ks_state *state, struct bytes 
            memcmp(header.issuer, own.issuer, sizeof(own.issuer)) != 0;
 }
 
-static void ignore_result(void *, const struct apply_result *)
-{
-}
-
 static bool lift_gap_bar(struct core *core, uint32_t group_id, const struct identity *identity)
 {
     struct barred_record bar;
@@ -60,7 +56,7 @@ static bool lift_gap_bar(struct core *core, uint32_t group_id, const struct iden
     const struct command command = {.type = CMD_PEER_BARRED,
                                     .time_ms = core_cluster_now(core),
                                     .u.peer_barred = {{group_id, *identity, BARRED_BY_GAP}, .lifts = true}};
-    IGNORE(core_propose(core, &command, ignore_result, NULL)); /* The retransmission tries again. */
+    IGNORE(core_propose(core, &command, core_ignore_result, NULL)); /* The retransmission tries again. */
     return true;
 }
 
