@@ -134,6 +134,10 @@ void oracle_update(struct world *w, const struct model *before)
             deleted || (standing != p->standing && (standing == WITHDRAWN || standing == UNSPECIFIED));
         if (standing != p->standing)
             set_standing(p, standing);
+        /* A party whose access a restore has left in doubt may hold keys, so replacing its key resets the group too. */
+        p->awaits_reset |= standing == UNSPECIFIED &&
+                           model_credential_standing(before, c, w->sim->now_ms) == AUTHORIZED &&
+                           model_credential_standing(&w->model, c, w->sim->now_ms) == REPLACED;
     }
     for (int group = 0; group < GROUPS; group++)
         if (resets[group])

@@ -68,6 +68,12 @@ void receipts_note_change(struct world *w, const struct model *before)
     }
 }
 
+/* A shared key that an address's new key only hides is still valid. A restore loses that enrolment. */
+static bool has_shared_key(const struct model *model, const struct credential *c)
+{
+    return c->secret != 0 && c->key_item != OWN_KEY && model_secret(model, c->key_item, c->site) == c->secret;
+}
+
 /* The end of one certificate says nothing about the other credentials of its site. */
 void receipts_note_loss(struct party *p)
 {
@@ -75,6 +81,9 @@ void receipts_note_loss(struct party *p)
     const struct credential *c = &p->credential;
     if (c->secret != 0 || model_credential_standing(&w->model, c, w->sim->now_ms) == AUTHORIZED)
         w->withdrawn_ms[c->site] = w->sim->now_ms;
+    if (p->is_only_replaced && p->is_hidden)
+        p->unhidden_ms = w->sim->now_ms;
+    p->is_hidden = has_shared_key(&w->model, c);
 }
 
 /* ---- at a restore ---- */
@@ -82,7 +91,8 @@ void receipts_note_loss(struct party *p)
 static unsigned witnesses_of(const struct party *p)
 {
     const struct world *w = p->world;
-    const uint64_t since_ms = p->lost_ms != 0 ? p->lost_ms : w->withdrawn_ms[p->credential.site];
+    const uint64_t since_ms =
+        p->lost_ms != 0 ? MAX(p->lost_ms, p->unhidden_ms) : w->withdrawn_ms[p->credential.site];
     unsigned witnesses = p->history == AWAITS_RECEIPT || p->history == KEPT_OUT ? p->witnesses : 0;
     for (int i = 0; i < w->party_count && p->history != AWAITS_RECEIPT; i++)
         witnesses |= (unsigned)(w->parties[i]->group == p->group && w->parties[i]->informed_ms > since_ms)
@@ -94,10 +104,8 @@ static enum history history_of(const struct party *p, const struct model *before
 {
     const struct world *w = p->world;
     const bool by_backup = model_standing(&w->model, &p->credential, p->group, w->sim->now_ms) >= UNSPECIFIED;
-    /* A shared key that an address's new key only hides is still valid. The restore loses that enrolment. */
     const struct credential *c = &p->credential;
-    const bool is_hidden = p->is_only_replaced && c->secret != 0 && c->key_item != OWN_KEY &&
-                           model_secret(before, c->key_item, c->site) == c->secret;
+    const bool is_hidden = p->is_only_replaced && has_shared_key(before, c);
     const bool had_access = p->has_held_keys || is_excluded(before, p->group, c->identities);
     const bool is_withdrawn =
         p->history == AWAITS_RECEIPT || (p->standing < UNSPECIFIED && had_access && !is_hidden);

@@ -102,6 +102,8 @@ struct party {
     enum history history;
     unsigned witnesses;    /* parties, by bit */
     bool is_only_replaced; /* It has not been withdrawn since it was last authorized. */
+    bool is_hidden;        /* Its latest loss of access left its shared key valid. */
+    uint64_t unhidden_ms;  /* when it was withdrawn after such a replacement */
     bool has_held_keys;    /* at any time */
     bool predates_restore; /* It has not registered with the restored cluster yet. */
     uint64_t
