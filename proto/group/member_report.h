@@ -92,7 +92,7 @@ struct member_report {
     struct server_tags servers;  /* configured and learned; sent only with keys; empty: not sent */
     enum report_problem problem; /* sent only with keys */
     uint8_t replay_formats;      /* of REPLAY_FORMAT_BIT; sent only with keys; 0: not sent */
-    bool is_routine; /* No hint has prompted it, so the member may be unable to hear the servers. */
+    bool is_routine;             /* No hint preceded it, so the member may not hear the servers. */
     bool has_site;               /* The next two are sent, but only with keys. */
     struct site site;            /* without a host name if the member has yet to examine its router */
     struct path_report paths;

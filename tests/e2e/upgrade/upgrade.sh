@@ -242,7 +242,7 @@ check "the G-IKEv2 members have the current key" netlab_wait 30 gikev2_members_m
 check "the old one has an IKE SA" netlab_wait 30 eval 'ask 3 show crypto ikev2 sa | grep -q READY'
 reason='deleted the (KEK|IKE SA)' # Servers delete both, and the first is logged.
 heard=$(e2e_log_count gm3 "$reason")
-check "the new servers reset their group" netlab_wait 10 netlab_ksctl 2 clear members G2
+check "the new servers reset their group, and state the expected time" netlab_wait 10 eval 'netlab_ksctl 2 clear members G2 | grep "expected to end by"'
 check "the old member understands the Delete" netlab_wait 30 e2e_log_at_least gm3 "$reason" $((heard + 1))
 spi=$(newest_spi)
 check "all its keys are deleted" netlab_wait 10 netlab_ksctl 2 clear members G2 now
