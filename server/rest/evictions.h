@@ -13,8 +13,8 @@ json_t *evictions_group_json(struct cut_off_facts facts, const struct ks_group *
 /* When the eviction should end if every member is either prompt or offline. */
 uint64_t evictions_expected_ms(struct cut_off_facts facts, const struct ks_group *group,
                                const struct eviction_progress *progress);
-/* The same as a JSON time, for the group with that name. It is null if no eviction is under way. */
-json_t *evictions_expected_json(struct cut_off_facts facts, const char *group_name);
+/* The same for the eviction that is under way in the group, or 0. group may be NULL. */
+uint64_t evictions_current_expected_ms(struct cut_off_facts facts, const struct ks_group *group);
 /* Describes a group whose traffic keys only external key servers can replace. */
 json_t *evictions_external_json(const struct ks_group *group);
 /* Appends the deleted groups whose exposed keys are still in use and, if with_done is set, those that have
