@@ -348,6 +348,22 @@ static void the_next_change_is_never_in_the_past(void **state)
     assert_int_equal(t.count, 0);
 }
 
+static void a_longer_lifetime_in_a_registration_does_not_postpone_the_switch([[maybe_unused]] void **state)
+{
+    struct tek_table t = {};
+    struct group_policy first = policy(0, 20), delayed = policy(300, 320), again = policy(900, 920);
+    add(&first, 1, 100);
+    tek_table_register(&t, &first, 0);
+    add(&delayed, 2, 1000);
+    tek_table_rekey(&t, &delayed, 0);
+    add(&again, 1, 280);
+    add(&again, 2, 950);
+    add(&again, 3, 2000);
+    tek_table_register(&t, &again, 50000);
+    assert_int_equal(out_at(&t, 99999), 1);
+    assert_int_equal(out_at(&t, 100000), 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -363,6 +379,7 @@ int main(void)
         cmocka_unit_test(one_spi_with_another_key_is_another_key),
         cmocka_unit_test(a_registration_keeps_what_it_does_not_list_for_receiving_only),
         cmocka_unit_test(a_registration_in_the_middle_of_a_rollover_keeps_its_pace),
+        cmocka_unit_test(a_longer_lifetime_in_a_registration_does_not_postpone_the_switch),
         cmocka_unit_test(of_equal_lives_the_one_that_waits_still_waits),
         cmocka_unit_test(a_key_in_use_elsewhere_waits_for_its_turn_here),
         cmocka_unit_test(the_table_is_bounded_and_drops_what_ends_first),
