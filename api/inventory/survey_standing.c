@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "api/inventory/survey_internal.h"
+#include "cluster/state/ks_report_time.h"
 
 size_t survey_find_group(const struct survey *s, uint32_t id)
 {
@@ -51,6 +52,15 @@ struct router *standing_add_router(struct survey *s, const struct identity *iden
     return router_set_add(&s->routers, row_key_bytes(&key), (struct bytes){0});
 }
 
+/* A backup lacks all later contacts. It shows that a router has replaced another only if the other one's report was
+ * overdue by then. */
+static bool may_have_overlapped(const struct survey *s, const struct router *successor)
+{
+    constexpr uint64_t overdue_ms = UINT64_C(1000) * REPORT_OVERDUE_INTERVALS * REPORT_INTERVAL_S;
+    return successor->contact_ms <= s->restored_ms ||
+           (successor->joined_ms <= s->restored_ms && s->restored_ms < successor->joined_ms + overdue_ms);
+}
+
 bool standing_is_superseded(struct survey *s, const struct router *router, size_t group,
                             const struct ks_claim *claim, uint64_t contact_ms)
 {
@@ -61,8 +71,7 @@ bool standing_is_superseded(struct survey *s, const struct router *router, size_
     const struct router *successor = router != NULL && router->registered != 0 ? router : NULL;
     if (successor == NULL && !ks_claim_has_pool_address(claim))
         successor = router_set_find_at(&s->routers, claim->peer);
-    /* A backup lacks the later contacts of both, so it cannot show that one has replaced the other. */
-    return successor != NULL && successor->joined_ms > contact_ms && successor->contact_ms > s->restored_ms;
+    return successor != NULL && successor->joined_ms > contact_ms && !may_have_overlapped(s, successor);
 }
 
 void standing_name_successor(struct survey *s, const struct router *router, const struct addr *address,

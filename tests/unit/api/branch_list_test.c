@@ -3,6 +3,7 @@
 #include "api/handlers/branch_listings.h"
 #include "storage/record_absence.h"
 #include "storage/record_branch.h"
+#include "storage/record_ledger.h"
 #include "tests/lib/seeded.h"
 #include "tests/unit/api/api_fixture.h"
 
@@ -628,6 +629,36 @@ static void a_branch_is_not_shown_under_the_name_of_its_absence(void **state)
     answer_close(&a);
 }
 
+/* The router joined G2 just after its last recorded contact in G1. Only its agent in G2 has returned. */
+static void a_backup_from_just_after_a_registration_shows_no_move(void **state)
+{
+    static struct ledger_record ledger;
+    static uint8_t row[sizeof(ledger)];
+    const unsigned backup_after_s[] = {10, 600, 3600};
+    const struct fate silent = {.is_member = true, .reports = true, .silent_s = 9000};
+    for (unsigned i = 0; i < ARRAY_LEN(backup_after_s); i++) {
+        struct member_record first = fixture_member(G1, "10.1.17.1", 0x0a);
+        struct member_record second = fixture_member(G2, "10.1.17.1", 0x0a);
+        struct writer w = writer_over(row, sizeof(row));
+        struct store_txn *txn;
+        first.first_ms = first.last_ms = FIXTURE_NOW_MS - (UINT64_C(1000) * silent.silent_s);
+        first.acked_seq[0] = 0;
+        second.first_ms = second.last_ms = first.last_ms + 10;
+        second.endpoint.port++;
+        ledger.restored_ms = second.first_ms + (UINT64_C(1000) * backup_after_s[i]);
+        ledger.key.len = KEYWRAP_OVERHEAD + 32;
+        ledger_record_encode(&w, &ledger);
+        assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
+        fixture_put(txn, TABLE_META, ledger_row_key(), &w);
+        put_registration(txn, first, &silent, 0);
+        put_registration(txn, second, &fates[0], 0);
+        assert_ok(store_commit(txn));
+        struct answer a = get(*state, "/v1/branches/10.1.17.1");
+        assert_int_equal(strcmp(json_string_value(at(&a, "health.state")), "healthy") == 0, i == 2);
+        answer_close(&a);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -642,6 +673,7 @@ int main(void)
         cmocka_unit_test(later_pages_share_a_survey_until_it_is_outdated),
         cmocka_unit_test(an_enrolled_router_is_not_expected_in_a_group_that_it_has_lost),
         cmocka_unit_test(a_branch_is_not_shown_under_the_name_of_its_absence),
+        cmocka_unit_test(a_backup_from_just_after_a_registration_shows_no_move),
     };
     return cmocka_run_group_tests(tests, setup_routers, teardown_routers);
 }
