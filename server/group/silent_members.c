@@ -15,6 +15,7 @@
 #include "cluster/keys/timing.h"
 #include "cluster/state/ks_claim.h"
 #include "cluster/state/ks_report_time.h"
+#include "proto/group/rekey_bundle.h"
 #include "server/group/group_internal.h"
 #include "server/group/member_wake.h"
 
@@ -54,6 +55,15 @@ bool silent_members_awaits_report(const struct core *core, const struct ks_group
     return replacement_may_skip(group, core_cluster_now(core)) && replacement_awaits(r, &member->record) &&
            !replacement_has_answer(r, &member->record) && contact_ms(core, member) <= r->step_ms &&
            can_register(core, member);
+}
+
+/* A time after its start makes the eviction wait, which only a report in response to its own hints may do. */
+uint64_t silent_members_heard_ms(const struct core *core, const struct ks_group *group,
+                                 const struct member_report *report)
+{
+    const uint64_t began_ms = group->keys.replacement.step_ms, now_ms = core_cluster_now(core);
+    const bool is_response = !report->is_routine && now_ms >= began_ms + REPORT_HINT_FRESH_MS;
+    return ks_state_report_clock_ms(core_state(core), is_response ? now_ms : began_ms);
 }
 
 static void request_reports(struct core *core, const struct ks_group *group, struct patience *patience)
@@ -101,10 +111,11 @@ void silent_members_check(struct core *core, const struct ks_group *group, struc
     /* After a gap between two checks, or an election, this server has not been sending the notices. */
     if (patience->seq != r->seq || patience->is_primary != core_is_primary(core) ||
         core->now_ms > patience->checked_ms + replacement_poll_ms(group) + QUIET_MS)
-        *patience = (struct patience){.seq = r->seq,
-                                      .is_primary = core_is_primary(core),
-                                      .since_ms = core->now_ms,
-                                      .wake_ms = core->now_ms + timing_reset_spread_ms(group) + WAKE_MS};
+        *patience = (struct patience){
+            .seq = r->seq,
+            .is_primary = core_is_primary(core),
+            .since_ms = core->now_ms,
+            .wake_ms = core->now_ms + MAX(timing_reset_spread_ms(group) + WAKE_MS, REPORT_HINT_FRESH_MS)};
     patience->checked_ms = core->now_ms;
     request_reports(core, group, patience); /* A member may reach only some of the servers. */
     if (!patience->is_primary)
