@@ -50,23 +50,13 @@ static bool sender_ids_match(const struct ks_group *group, const struct cmd_keys
     return needs_registration(&c->rekey) || (group->keys.sids.bits == bits && !sender_ids_are_lost(group));
 }
 
-/* An eviction would have to wait for the repeats of an ordinary rekey that was drafted just before its request. One that
- * the eviction itself needs is accepted at the primary's next attempt. */
-static bool is_overtaken(const struct ks_apply *a, const struct keys_record *keys,
-                         const struct cmd_keys_made *c)
-{
-    enum { DRAFT_MS = 1000 };
-    return c->answers < keys->urgent_request && a->now_ms < keys->urgent_ms + DRAFT_MS && c->rekey.has_tek &&
-           !needs_registration(&c->rekey);
-}
-
 static err_t validate(const struct ks_apply *a, const struct ks_group *group, const struct cmd_keys_made *c)
 {
     const struct group_record *r = &group->record;
     const struct cmd_rekey *rekey = &c->rekey;
     if (rekey->epoch != a->state->cluster.coop_epoch || rekey->policy_version != r->policy_version ||
         rekey->generation != r->generation + 1 || c->answers > group->keys.asked ||
-        (group->pushing && !needs_registration(rekey)) || is_overtaken(a, &group->keys, c))
+        (group->pushing && !needs_registration(rekey)))
         return E_STALE;
     if (r->seq == UINT32_MAX || r->generation == UINT32_MAX)
         return E_LIMIT;
@@ -296,7 +286,7 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
         after_kek_expiry(a, group);
     keys->made = last_served(a, keys, c);
     if (keys->urgent_request <= keys->made)
-        keys->urgent_ms = keys->urgent_request = 0;
+        keys->urgent_request = 0;
     if (c->is_reset && !rekey->has_tek && !tek_follow_is_on(group))
         request_reset_tek(group);
     while (keys->notice_count > 0 && keys->notices[0].until_ms <= a->now_ms)

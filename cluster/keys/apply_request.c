@@ -23,7 +23,6 @@ static void mark_urgent(const struct ks_state *state, struct ks_group *group)
     if (state->level < URGENT_EVICTION_LEVEL)
         return;
     group->keys.urgent_request = group->keys.asked;
-    group->keys.urgent_ms = state->cluster.time_ms;
     r->is_urgent |= r->step == REPLACEMENT_DISTRIBUTING;
 }
 

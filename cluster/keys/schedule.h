@@ -35,6 +35,9 @@ uint64_t schedule_group(const struct ks_state *state, const struct ks_group *gro
 /* True if another rekey is due and the current push may end early to make way for it, because the awaited
  * retransmissions (timing_retransmit_s) have been sent. */
 bool schedule_is_waiting(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
+/* True if an eviction waits only for the current push, and no member needs the usual pauses between its copies. */
+bool schedule_eviction_is_waiting(const struct ks_state *state, const struct ks_group *group,
+                                  uint64_t now_ms);
 /* True if that rekey does not wait for the current one. An immediate group reset waits only for a rekey that
  * carries a KEK, because members without that KEK could not read it. */
 bool schedule_preempts_push(const struct ks_group *group, const struct rekey_due *due);

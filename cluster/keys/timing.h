@@ -18,10 +18,11 @@
 enum {
     KEYS_DEFAULT_KBPS = 4000, /* rekey rate until one is measured */
     KEYS_MIN_KBPS = 256,
-    KEYS_REPEATS_AWAITED = 2, /* The schedule waits for at most this many retransmissions of a rekey. */
-    KEYS_DELAY_S_MAX = 64800, /* The activation and deactivation delays must fit in 16 bits. */
-    KEYS_RESET_S = 60,        /* the base time that members get to register again in a group reset */
-    KEYS_RESET_PER_S = 100,   /* That time grows by one second for every this many members. */
+    KEYS_REPEATS_AWAITED = 2,      /* The schedule waits for at most this many retransmissions of a rekey. */
+    KEYS_HURRIED_REPEAT_MS = 1000, /* between those retransmissions while an eviction is waiting */
+    KEYS_DELAY_S_MAX = 64800,      /* The activation and deactivation delays must fit in 16 bits. */
+    KEYS_RESET_S = 60,             /* the base time that members get to register again in a group reset */
+    KEYS_RESET_PER_S = 100,        /* That time grows by one second for every this many members. */
 };
 
 /* The rate at which unicast rekeys are expected to leave the primary. */

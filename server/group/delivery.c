@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/array.h"
 #include "cluster/keys/timing.h"
@@ -305,6 +306,20 @@ void delivery_keep(struct delivery *run, uint64_t until_ms, uint64_t now_ms)
         over(run, now_ms);
 }
 
+static uint64_t pause_ms(const struct delivery *run)
+{
+    return run->is_hurried ? MIN(run->period_ms, KEYS_HURRIED_REPEAT_MS) : run->period_ms;
+}
+
+void delivery_hurry(struct delivery *run)
+{
+    run->is_hurried = true;
+    if (run->phase != PUSH_WAITING || run->round == run->round_count)
+        return;
+    run->round_ms = MIN(run->round_ms, run->sent_ms + pause_ms(run));
+    run->next_ms = MIN(run->next_ms, run->round_ms);
+}
+
 void delivery_end(struct delivery *run, uint64_t now_ms)
 {
     if (run->phase != PUSH_OVER)
@@ -399,7 +414,7 @@ static void round_done(struct delivery *run, uint64_t now_ms)
         over(run, now_ms);
     else
         run->next_ms = run->round_ms =
-            now_ms + (last && now_ms >= run->least_ms ? run->last_wait_ms : run->period_ms);
+            now_ms + (last && now_ms >= run->least_ms ? run->last_wait_ms : pause_ms(run));
 }
 
 /* Members may be silent because the planned rate was too high, so later passes do not rely on it. */

@@ -68,6 +68,7 @@ struct delivery {
     uint32_t round;       /* 0: the first */
     uint32_t round_count; /* repeats after the first */
     uint64_t period_ms;
+    bool is_hurried; /* see delivery_hurry */
     uint64_t last_wait_ms;
     uint64_t begun_ms;
     uint64_t least_ms; /* earliest end; see delivery_keep */
@@ -128,6 +129,9 @@ void delivery_step(struct delivery *run, const struct delivery_sink *sink, uint6
 
 /* Keeps the delivery open for members that register before until_ms (tek_limit_push_open_ms). */
 void delivery_keep(struct delivery *run, uint64_t until_ms, uint64_t now_ms);
+
+/* Shortens the pauses between the remaining rounds to KEYS_HURRIED_REPEAT_MS. */
+void delivery_hurry(struct delivery *run);
 
 /* Ends the delivery early, because another rekey is waiting. */
 void delivery_end(struct delivery *run, uint64_t now_ms);

@@ -1,7 +1,6 @@
 /* prompt.c - checks the expected time of an eviction: "With all key servers up and at least half of the members
  * reachable, a removed router is out within 15 s, even if a site is offline." So are the old keys after "clear".
- * Where these conditions do not hold, or an earlier rekey is being retransmitted (docs/security/model.md),
- * only the deadline in oracle.c applies. */
+ * Where these conditions do not hold, only the deadline in oracle.c applies. */
 #include <stdlib.h>
 
 #include "tests/sim/product/revocation/world.h"
@@ -82,26 +81,10 @@ static void on_due([[maybe_unused]] struct sim *sim, void *arg, bool live)
     free(e);
 }
 
-static bool is_retransmitting(const struct sim *sim, int group)
-{
-    for (const struct sim_server *s = sim->servers; s < sim->servers + sim->server_count; s++) {
-        const struct ks_group *g =
-            s->up && s->ready ? ks_state_group_by_name(cluster_state(s->cluster), group_name(group)) : NULL;
-        if (g != NULL && g->pushing &&
-            !(g->keys.replacement.is_urgent && g->keys.replacement.seq == g->rekey.seq))
-            return true;
-    }
-    return false;
-}
-
 void prompt_expect(struct world *w, int group, const struct party *removed)
 {
     if (w->sim->now_ms <= w->groups[group].busy_until_ms) {
         tally("expected time", "another reset may be in progress");
-        return;
-    }
-    if (is_retransmitting(w->sim, group)) {
-        tally("expected time", "an earlier rekey is being retransmitted");
         return;
     }
     struct eviction *e = sim_alloc(sizeof(*e));

@@ -281,7 +281,6 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
     r->unverified_end_ms = r->unverified_seq != 0 ? draw_u64(d) : 0;
     r->old_credentials_ms = coin(d) ? draw_u64(d) : 0;
     r->urgent_request = coin(d) ? draw_u32(d) : 0;
-    r->urgent_ms = r->urgent_request != 0 ? draw_u64(d) : 0;
     r->corrected_ms = coin(d) ? draw_u64(d) : 0;
     for (size_t i = 0; i < r->schedule_count && r->corrected_ms != 0; i++)
         r->schedules[i].pause_ms = draw_u64(d);

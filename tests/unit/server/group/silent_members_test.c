@@ -1,4 +1,5 @@
 /* How long an eviction waits for a member that does not answer. */
+#include "cluster/keys/timing.h"
 #include "server/group/group_internal.h"
 #include "tests/unit/server/fleet.h"
 
@@ -78,23 +79,24 @@ static void only_a_requested_report_extends_the_wait([[maybe_unused]] void **sta
     assert_true(skips_after_a_report(500, false)); /* Its hint preceded the eviction. */
 }
 
-static void an_eviction_overtakes_a_rekey_that_is_being_signed([[maybe_unused]] void **state)
+static void an_eviction_hurries_the_copies_of_an_earlier_rekey([[maybe_unused]] void **state)
 {
-    struct fleet f = {.rig = rig_ready()};
-    for (size_t i = 0; i < MEMBERS; i++)
-        member_register(f.rig, &f.m[i], 14, (uint8_t)(10 + i));
-    const uint32_t seq = rig_g1(f.rig)->record.seq;
-    struct command request = {.type = CMD_KEYS_ASKED,
-                              .time_ms = rig_wall(f.rig),
-                              .u.keys_asked = {.group_id = rig_g1(f.rig)->record.id, .kind = REQUEST_REKEY}};
-    rig_apply(f.rig, &request, NULL, NULL);
-    core_tick(f.rig->core);
-    assert_true(group_task_find(f.rig->core, rig_g1(f.rig)->record.id)->busy);
-    request.u.keys_asked.kind = REQUEST_RESET;
-    rig_apply(f.rig, &request, NULL, NULL);
-    rig_pass(f.rig, 2000);
-    assert_int_equal(rig_g1(f.rig)->keys.reset_seq, seq + 1);
-    fleet_close(&f);
+    for (uint32_t delay_ms = 0; delay_ms < 21000; delay_ms += 2900) {
+        struct fleet f;
+        fleet_open(&f);
+        rekey_now(&f);
+        const uint32_t seq = rig_g1(f.rig)->record.seq;
+        rig_pass(f.rig, delay_ms);
+        struct command reset = {
+            .type = CMD_KEYS_ASKED,
+            .time_ms = rig_wall(f.rig),
+            .u.keys_asked = {.group_id = rig_g1(f.rig)->record.id, .kind = REQUEST_RESET}};
+        rig_apply(f.rig, &reset, NULL, NULL);
+        rig_pass(f.rig, 2200);
+        assert_int_equal(rig_g1(f.rig)->keys.reset_seq, seq + 1);
+        assert_int_equal(rig_metric(f.rig, METRIC_REKEY_RETRANSMITS), KEYS_REPEATS_AWAITED * MEMBERS);
+        fleet_close(&f);
+    }
 }
 
 int main(void)
@@ -103,7 +105,7 @@ int main(void)
         cmocka_unit_test(a_silent_member_is_skipped_after_eight_seconds),
         cmocka_unit_test(a_brief_absence_of_a_server_leaves_time_for_a_failover),
         cmocka_unit_test(only_a_requested_report_extends_the_wait),
-        cmocka_unit_test(an_eviction_overtakes_a_rekey_that_is_being_signed),
+        cmocka_unit_test(an_eviction_hurries_the_copies_of_an_earlier_rekey),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
