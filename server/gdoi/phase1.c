@@ -1,12 +1,14 @@
 /* phase1.c - the IKEv1 main mode responder (RFC 2409 5), with its limits on half-open SAs. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/ignore.h"
+#include "cluster/access/certificate.h"
 #include "cluster/state/ks_claim.h"
 #include "server/gdoi/gdoi_internal.h"
 
-enum { SWEEP_GAP_MS = 250 };
+enum { SWEEP_GAP_MS = 250, RETIRED_SA_MS = 30000 };
 
 static void failed(struct core *core, enum observation_kind kind, const struct addr *peer, const char *reason)
 {
@@ -308,25 +310,45 @@ static bool may_continue(struct core *core, struct ike_sa *sa, const struct ike_
     return true;
 }
 
-static void drop_signed(struct ike_table *table, struct ike_sa *at)
+static bool is_still_trusted(const struct core *core, const struct ike_sa *sa)
 {
-    while (at != NULL) {
-        struct ike_sa *next = at->next;
-        if (ike_sa_is_signed(at))
-            ike_table_remove(table, at);
-        at = next;
+    const struct ks_state *state = core_state(core);
+    const struct anchor_record *anchors[ANCHOR_MAX];
+    struct isakmp_sa full;
+    for (size_t i = 0; i < state->anchor_count; i++)
+        anchors[i] = &state->anchors[i]->record;
+    ike_sa_open(sa, &full);
+    const enum denial denial = certificate_status(anchors, state->anchor_count, full.peer_seen.mark,
+                                                  &full.peer_seen.path, state->level);
+    isakmp_sa_close(&full);
+    return denial == DENIAL_NONE;
+}
+
+/* The change may have started an eviction, which skips a slow member unless it can report (silent_members.c). */
+static void retire_signed(struct core *core, struct ike_sa *at)
+{
+    for (struct ike_sa *next; at != NULL; at = next) {
+        next = at->next;
+        if (!ike_sa_is_signed(at))
+            continue;
+        if (at->half != NULL || !is_still_trusted(core, at)) {
+            ike_table_remove(&core->gdoi->table, at);
+            continue;
+        }
+        at->is_retired = true;
+        at->expires_ms = MIN(at->expires_ms, core->now_ms + RETIRED_SA_MS);
     }
 }
 
-/* After an anchor or CRL changes, peers with certificates must authenticate again. */
+/* After an anchor or CRL changes, peers with certificates must authenticate again before they register. */
 static void check_trust(struct core *core)
 {
     struct gdoi_server *gdoi = core->gdoi;
     if (gdoi->trust_version == trust_version(core))
         return;
     gdoi->trust_version = trust_version(core);
-    drop_signed(&gdoi->table, gdoi->table.half.first);
-    drop_signed(&gdoi->table, gdoi->table.established.first);
+    retire_signed(core, gdoi->table.half.first);
+    retire_signed(core, gdoi->table.established.first);
 }
 
 static void begin(struct core *core, const struct ike_path *path, const struct isakmp_header *header,

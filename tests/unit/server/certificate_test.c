@@ -165,6 +165,22 @@ static void a_revoked_one_is_refused_as_soon_as_the_list_is_committed(void **sta
     member_close(&m);
 }
 
+/* A slow member shows over its previous SA that it is reachable, or the eviction would skip it. */
+static void a_crl_leaves_the_other_sas_briefly_but_not_for_registering(void **state)
+{
+    struct box *box = *state;
+    struct rig_member m;
+    member_with(box->rig, &m, 6, &elsewhere);
+    assert_ok(member_phase1(box->rig, &m));
+    give_anchor(box, pki_make_crl(&company, &branch, PKI_DAY_S, box->crl));
+    rig_pass(box->rig, 25000);
+    assert_int_equal(core_sa_count(box->rig->core), 1);
+    assert_int_not_equal(member_pull(box->rig, &m, 3333), E_OK);
+    rig_pass(box->rig, 10000);
+    assert_int_equal(core_sa_count(box->rig->core), 0);
+    member_close(&m);
+}
+
 /* The lifetimes agreed on say nothing of it. */
 static void a_phase_1_sa_ends_with_the_certificate_behind_it(void **state)
 {
@@ -427,6 +443,7 @@ int main(void)
         TEST(one_with_a_pre_shared_key_goes_on_beside_it),
         TEST(bad_certificates_are_refused_and_each_is_told_once),
         TEST(a_revoked_one_is_refused_as_soon_as_the_list_is_committed),
+        TEST(a_crl_leaves_the_other_sas_briefly_but_not_for_registering),
         TEST(a_phase_1_sa_ends_with_the_certificate_behind_it),
         TEST(a_group_s_list_wants_what_the_certificate_proves),
         TEST(a_busy_pool_loses_no_member),
