@@ -35,7 +35,7 @@ static const struct expectation {
     [GM_REASON_UNKNOWN_KEY] = {0, 5000, 20000, 0},
     [GM_REASON_REKEY_GAP] = {0, 5000, 20000, RENEWS},
     [GM_REASON_REKEY_CONFLICT] = {0, 5000, 20000, RENEWS},
-    [GM_REASON_KEK_DELETED] = {0, 5000, 20000, CAPPED | RENEWS | ENDS_BACK_OFF},
+    [GM_REASON_KEK_DELETED] = {0, 5000, 10000, CAPPED | RENEWS | ENDS_BACK_OFF},
     [GM_REASON_NO_TEK] = {0, 5000, 20000, CAPPED | ENDS_BACK_OFF},
     [GM_REASON_NO_SID] = {0, 5000, 20000, CAPPED},
     [GM_REASON_SIDS_LOW] = {0, 1000, 10000, 0},
@@ -166,6 +166,18 @@ static void a_registration_that_began_before_the_need_causes_no_back_off(void **
     world_close(w);
 }
 
+/* The restored cluster deletes the old keys after a minute. */
+static void group_resets_do_not_delay_the_registration_after_a_restore([[maybe_unused]] void **state)
+{
+    struct world *w = idle_member();
+    for (int i = 0; i < 8; i++) {
+        request(&w->agent.schedule, GM_REASON_KEK_DELETED);
+        gm_schedule_on_registered(&w->agent.schedule, w->now_ms);
+    }
+    assert_in_range(request(&w->agent.schedule, GM_REASON_SUCCESSOR), 0, 30000);
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -174,6 +186,7 @@ int main(void)
         cmocka_unit_test(a_rekey_cancels_only_the_expected_reasons),
         cmocka_unit_test(a_second_reason_may_renew_or_hasten_a_required_registration),
         cmocka_unit_test(a_registration_that_began_before_the_need_causes_no_back_off),
+        cmocka_unit_test(group_resets_do_not_delay_the_registration_after_a_restore),
         cmocka_unit_test(no_reason_starts_a_round_right_after_another),
     };
     world_trace();
