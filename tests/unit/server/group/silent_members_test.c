@@ -79,23 +79,38 @@ static void only_a_requested_report_extends_the_wait([[maybe_unused]] void **sta
     assert_true(skips_after_a_report(500, false)); /* Its hint preceded the eviction. */
 }
 
+/* Returns how many retransmissions of the rekey precede the reset. */
+static uint64_t copies_before_eviction(uint32_t delay_ms, bool is_multicast)
+{
+    struct fleet f = {.rig = rig_ready()};
+    if (is_multicast) {
+        f.rig->groups[0].rekey_group = (struct endpoint){addr_v4(239, 1, 1, 1), GDOI_PORT};
+        f.rig->groups[0].ack = KEK_ACK_NONE;
+        rig_reload(f.rig);
+        rig_pass(f.rig, 120000);
+    }
+    for (size_t i = 0; i < MEMBERS; i++)
+        member_register(f.rig, &f.m[i], 14, (uint8_t)(10 + i));
+    const uint64_t before = rig_metric(f.rig, METRIC_REKEY_RETRANSMITS);
+    rekey_now(&f);
+    const uint32_t seq = rig_g1(f.rig)->record.seq;
+    rig_pass(f.rig, delay_ms);
+    struct command reset = {.type = CMD_KEYS_ASKED,
+                            .time_ms = rig_wall(f.rig),
+                            .u.keys_asked = {.group_id = rig_g1(f.rig)->record.id, .kind = REQUEST_RESET}};
+    rig_apply(f.rig, &reset, NULL, NULL);
+    rig_pass(f.rig, 2200);
+    assert_int_equal(rig_g1(f.rig)->keys.reset_seq, seq + 1);
+    const uint64_t copies = rig_metric(f.rig, METRIC_REKEY_RETRANSMITS) - before;
+    fleet_close(&f);
+    return copies;
+}
+
 static void an_eviction_hurries_the_copies_of_an_earlier_rekey([[maybe_unused]] void **state)
 {
     for (uint32_t delay_ms = 0; delay_ms < 21000; delay_ms += 2900) {
-        struct fleet f;
-        fleet_open(&f);
-        rekey_now(&f);
-        const uint32_t seq = rig_g1(f.rig)->record.seq;
-        rig_pass(f.rig, delay_ms);
-        struct command reset = {
-            .type = CMD_KEYS_ASKED,
-            .time_ms = rig_wall(f.rig),
-            .u.keys_asked = {.group_id = rig_g1(f.rig)->record.id, .kind = REQUEST_RESET}};
-        rig_apply(f.rig, &reset, NULL, NULL);
-        rig_pass(f.rig, 2200);
-        assert_int_equal(rig_g1(f.rig)->keys.reset_seq, seq + 1);
-        assert_int_equal(rig_metric(f.rig, METRIC_REKEY_RETRANSMITS), KEYS_REPEATS_AWAITED * MEMBERS);
-        fleet_close(&f);
+        assert_int_equal(copies_before_eviction(delay_ms, false), KEYS_REPEATS_AWAITED * MEMBERS);
+        assert_int_equal(copies_before_eviction(delay_ms, true), KEYS_REPEATS_AWAITED);
     }
 }
 
