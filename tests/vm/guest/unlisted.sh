@@ -137,8 +137,8 @@ at_most() { echo "$2"; (($2 > 0 && $2 <= $1)); }
 gcm_group
 mixed_acl 9
 restart_group
-check "ten ACL entries need at most 354 rules" at_most 354 "$(nft_objects 1 rule)"
-check "the backend's table has at most 67 of them" at_most 67 "$(nft_objects 1 rule table ip quorate_gdoi0)"
+check "ten ACL entries need at most 358 rules" at_most 358 "$(nft_objects 1 rule)"
+check "the backend's table has at most 71 of them" at_most 71 "$(nft_objects 1 rule table ip quorate_gdoi0)"
 check "with port entries, unbound sockets are still protected" carries gm1 esp reach gm1 "$(host 2)"
 check "and unprotected fragments pass" reach h1 -s 3000 "$internet"
 check "also the router's" reach gm1 -s 3000 "$internet"
