@@ -1,6 +1,7 @@
 /* What a rekey tells beside its keys: true addresses and the signing key, as a registration does; and when the new key is sent on,
  * whichever servers are missing. */
 #include "tests/unit/server/fleet.h"
+#include "tests/unit/server/group/network.h"
 #include "tests/unit/server/policy/policy_rig.h"
 
 static void elect(struct rig *rig, uint8_t node, uint32_t epoch)
@@ -78,12 +79,27 @@ static void a_missing_server_holds_up_no_key(void **state)
     fleet_close(&f);
 }
 
+/* An eviction hurries the retransmissions unless the group has a third-party router. */
+static void open_with_router(struct fleet *f)
+{
+    static struct rig_member router;
+    *f = (struct fleet){.rig = rig_new()};
+    rig_opt_out_of_replay(&f->rig->groups[0]);
+    core_ready(f->rig->core, true);
+    rig_pass(f->rig, 2000);
+    rig_settle(f->rig);
+    for (size_t i = 0; i < MEMBERS; i++)
+        member_register(f->rig, &f->m[i], 14, (uint8_t)(10 + i));
+    register_router(f->rig, &router);
+    member_close(&router);
+}
+
 /* Who had no network for the first copies gets a later one, whatever the policy says by then and whatever waits. */
 static void fewer_repeats_are_for_the_next_push(void **state)
 {
     (void)state;
     struct fleet f;
-    fleet_open(&f);
+    open_with_router(&f);
     rig_pass(f.rig, 60000);
     rekey_now(&f);
     const struct ks_group *group = rig_g1(f.rig);
@@ -108,7 +124,7 @@ static void a_push_is_repeated_in_full_after_a_long_stop(void **state)
 {
     (void)state;
     struct fleet f;
-    fleet_open(&f);
+    open_with_router(&f);
     rig_pass(f.rig, 60000);
     rekey_now(&f);
     const struct ks_group *group = rig_g1(f.rig);
