@@ -10,6 +10,8 @@
 #include "proto/gdoi/member_registration.h"
 #include "proto/gikev2/gsa_rekey.h"
 
+enum { GM_URGENT_TIMEOUT_MS = 4000 }; /* for a request after a hint, unless the link is slow */
+
 enum gm_outcome_kind {
     GM_OUTCOME_NONE,
     /* The fields of gm_outcome that each kind uses are in parentheses. These kinds end the attempt: */
@@ -125,6 +127,8 @@ bool gm_ike_is_busy(const struct gm_ike *ike);
 void gm_ike_send_refusal(struct gm_ike *ike, enum gm_notice notice, const char *why);
 /* Retransmits the attempt's request by at_ms. */
 void gm_ike_retransmit_at(struct gm_ike *ike, uint64_t at_ms);
+/* If the attempt's server has not responded yet, gives it only the urgent timeout, and returns true. */
+bool gm_ike_limit_first_request(struct gm_ike *ike);
 /* These three discard state without informing the server. */
 void gm_ike_expire_sa(struct gm_ike *ike);
 void gm_ike_close_sa(struct gm_ike *ike);

@@ -9,6 +9,8 @@ void gm_round_register(struct agent *agent);
 /* Starts a round in GM_CONNECTING. The member must be idle, and must know a server that is not excluded.
  * The keys and the IKE SA stay in use until another server responds. */
 void gm_round_connect(struct agent *agent, uint32_t excluded_servers);
+/* A server that sends a hint is running, so the member stops waiting for a silent one, or for a back-off to end. */
+void gm_round_on_hint(struct agent *agent, const struct endpoint *from);
 /* Handles an outcome that ends an attempt. */
 void gm_round_on_outcome(struct agent *agent, struct gm_outcome outcome);
 /* Completes the registration, or returns an outcome for gm_round_on_outcome. Its error is E_AGAIN if the offer is

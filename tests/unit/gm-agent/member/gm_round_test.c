@@ -8,6 +8,7 @@
  * registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600 s. world_tek()
  * takes an SPI and a lifetime in seconds. The group's ACL has two selectors. Allocation number fault_at
  * fails in the member's step number fault_step. A round tries the servers in turn. */
+#include "proto/group/rekey_bundle.h"
 #include "tests/unit/gm-agent/world.h"
 
 static void a_registration_installs_the_policy_and_keys(void **state)
@@ -150,6 +151,60 @@ static void forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_serve
     }
     assert_int_equal(w->ks[2].registered, 1);
     world_close(w);
+}
+
+static void report_hint_from(struct world *w, size_t server)
+{
+    world_event(w, &(struct agent_event){AGENT_EVENT_DATAGRAM, w->ks[server].address,
+                                         .datagram = rekey_report_hint()});
+}
+
+/* An eviction waits 8 s for the member, which may still list servers that the cluster has lost. */
+static void a_hint_from_another_server_shortens_the_wait_for_a_silent_one([[maybe_unused]] void **state)
+{
+    for (size_t sender = 0; sender < 3; sender++) {
+        struct world *w = world_open(2, 3);
+        w->ks[0].dead = true;
+        w->ks[1].dead = sender != 1;
+        world_start(w);
+        world_run(w, 2000);
+        report_hint_from(w, sender);
+        world_run(w, 1900);
+        assert_int_equal(w->agent.stats.attempts, 1);
+        world_run(w, 1000);
+        assert_int_equal(w->ks[sender].registered, sender != 0);
+        assert_int_equal(w->agent.stats.attempts, sender != 0 ? 2 : 1);
+        world_close(w);
+    }
+}
+
+static void a_hint_does_not_shorten_the_wait_for_a_server_that_has_responded([[maybe_unused]] void **state)
+{
+    struct world *w = world_open(3, 2);
+    w->ks[0].wrong_psk = true;
+    world_start(w);
+    world_run(w, 2000);
+    report_hint_from(w, 1);
+    world_run(w, 7000);
+    assert_int_equal(w->agent.stats.attempts, 1);
+    world_close(w);
+}
+
+static void a_hint_ends_the_back_off_after_silence_but_not_after_a_refusal([[maybe_unused]] void **state)
+{
+    for (unsigned refuses = 0; refuses <= 1; refuses++) {
+        struct world *w = world_open(2, 1);
+        w->ks[0].refuses = refuses;
+        w->ks[0].dead = !refuses;
+        world_start(w);
+        while (w->agent.schedule.failed_rounds < 6)
+            world_run(w, 1000);
+        w->ks[0].refuses = w->ks[0].dead = false;
+        report_hint_from(w, 0);
+        world_run(w, 3000);
+        assert_int_equal(w->ks[0].registered, !refuses);
+        world_close(w);
+    }
 }
 
 static void a_wrong_pre_shared_key_is_logged_and_the_next_server_is_tried(void **state)
@@ -485,6 +540,9 @@ int main(void)
         cmocka_unit_test(a_server_that_defers_a_registration_gets_one_more_attempt_at_once),
         cmocka_unit_test(a_server_that_sends_a_liveness_hint_is_retried_in_the_same_round),
         cmocka_unit_test(forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_server),
+        cmocka_unit_test(a_hint_from_another_server_shortens_the_wait_for_a_silent_one),
+        cmocka_unit_test(a_hint_does_not_shorten_the_wait_for_a_server_that_has_responded),
+        cmocka_unit_test(a_hint_ends_the_back_off_after_silence_but_not_after_a_refusal),
         cmocka_unit_test(a_wrong_pre_shared_key_is_logged_and_the_next_server_is_tried),
         cmocka_unit_test(a_refusal_ends_the_attempt_immediately),
         cmocka_unit_test(an_unprotected_refusal_only_shortens_the_timeout),
