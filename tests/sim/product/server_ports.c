@@ -131,7 +131,7 @@ err_t server_propose(struct sim_server *s, const struct command *command, cluste
         return E_STATE;
     /* The router model shares the agent's main mode, and so announces abilities that it lacks. */
     static struct command corrected;
-    if (s->sim->power_cuts && command->type == CMD_MEMBER_ADMITTED &&
+    if (s->sim->op != NULL && command->type == CMD_MEMBER_ADMITTED &&
         s->sim->members[check_member_by_identity(s->sim, &command->u.member_admitted.registered.identity)]
                 .router != NULL) {
         corrected = *command;
