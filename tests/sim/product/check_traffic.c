@@ -99,6 +99,18 @@ static bool is_outdated(const struct sim_member *m)
     return m->outdated;
 }
 
+/* "Offline branches" in docs/security/model.md: an eviction may skip a member that is offline for much of its wait. That
+ * member needs a moment to register when it returns. */
+static bool is_returning_to_reset(const struct sim_member *m)
+{
+    enum { TOLERATED_MS = 5000, REGISTER_MS = 3000 };
+    const struct sim *sim = m->sim;
+    for (size_t i = sim->push_count; i-- > 0 && sim->pushes[i].seq > m->told_seq;)
+        if (sim->pushes[i].calls && m->away_until_ms > sim->pushes[i].at_ms + TOLERATED_MS)
+            return m->router == NULL && sim->now_ms < MAX(m->away_until_ms, m->behind_ms) + REGISTER_MS;
+    return false;
+}
+
 /* It has had keys since its last start, its line is up, and it has heard what was said. */
 static bool is_asked(struct sim_member *m, const struct sim_keys *keys)
 {
@@ -107,7 +119,7 @@ static bool is_asked(struct sim_member *m, const struct sim_keys *keys)
     if (back_ms != 0 && now_ms < back_ms + (keys->has_out ? 0 : BACK_MS))
         return false;
     return m->live && m->thief == NULL && !m->unsure && !is_behind(m) && !is_outdated(m) &&
-           now_ms >= m->sim->op->gap_until_ms;
+           !is_returning_to_reset(m) && now_ms >= m->sim->op->gap_until_ms;
 }
 
 static bool reads(const struct sim_keys *keys, uint32_t spi)
