@@ -19,6 +19,20 @@ bool access_find_committed_key(const struct access_view *view, const struct pref
     return true;
 }
 
+static void list_anchors(const struct ks_state *state, const struct anchor_record *out[static ANCHOR_MAX])
+{
+    for (size_t i = 0; i < state->anchor_count; i++)
+        out[i] = &state->anchors[i]->record;
+}
+
+bool access_trusts_certificate(const struct ks_state *state, const struct x509_seen *certificate)
+{
+    const struct anchor_record *anchors[ANCHOR_MAX];
+    list_anchors(state, anchors);
+    return certificate_status(anchors, state->anchor_count, certificate->mark, &certificate->path,
+                              state->level) == DENIAL_NONE;
+}
+
 struct access_view access_view_of(const struct ks_state *state, const struct ks_group *group)
 {
     struct access_view view = {.state = state,
@@ -26,8 +40,7 @@ struct access_view access_view_of(const struct ks_state *state, const struct ks_
                                .config = &group->record.config,
                                .anchor_count = state->anchor_count,
                                .find_key = access_find_committed_key};
-    for (size_t i = 0; i < state->anchor_count; i++)
-        view.anchors[i] = &state->anchors[i]->record;
+    list_anchors(state, view.anchors);
     return view;
 }
 

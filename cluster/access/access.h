@@ -45,6 +45,8 @@ struct access_view {
 struct access_view access_view_of(const struct ks_state *state, const struct ks_group *group);
 bool access_find_committed_key(const struct access_view *view, const struct prefix *peer,
                                struct access_key *out);
+/* True if the committed anchors and CRLs still accept a certificate that was verified earlier. */
+bool access_trusts_certificate(const struct ks_state *state, const struct x509_seen *certificate);
 
 enum access_check {
     ACCESS_REGISTER, /* The peer asks for keys, so its credential must be the current one. */

@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "base/ignore.h"
-#include "cluster/access/certificate.h"
+#include "cluster/access/access.h"
 #include "cluster/state/ks_claim.h"
 #include "server/gdoi/gdoi_internal.h"
 
@@ -312,16 +312,11 @@ static bool may_continue(struct core *core, struct ike_sa *sa, const struct ike_
 
 static bool is_still_trusted(const struct core *core, const struct ike_sa *sa)
 {
-    const struct ks_state *state = core_state(core);
-    const struct anchor_record *anchors[ANCHOR_MAX];
     struct isakmp_sa full;
-    for (size_t i = 0; i < state->anchor_count; i++)
-        anchors[i] = &state->anchors[i]->record;
     ike_sa_open(sa, &full);
-    const enum denial denial = certificate_status(anchors, state->anchor_count, full.peer_seen.mark,
-                                                  &full.peer_seen.path, state->level);
+    const bool is_trusted = access_trusts_certificate(core_state(core), &full.peer_seen);
     isakmp_sa_close(&full);
-    return denial == DENIAL_NONE;
+    return is_trusted;
 }
 
 /* The change may have started an eviction, which skips a slow member unless it can report (silent_members.c). */

@@ -308,12 +308,12 @@ void delivery_keep(struct delivery *run, uint64_t until_ms, uint64_t now_ms)
 
 static uint64_t pause_ms(const struct delivery *run)
 {
-    return run->is_hurried ? MIN(run->period_ms, KEYS_HURRIED_REPEAT_MS) : run->period_ms;
+    return run->has_short_pauses ? MIN(run->period_ms, KEYS_HURRIED_REPEAT_MS) : run->period_ms;
 }
 
 void delivery_hurry(struct delivery *run)
 {
-    run->is_hurried = true;
+    run->has_short_pauses = true;
     if (run->phase != PUSH_WAITING || run->round == run->round_count)
         return;
     run->round_ms = MIN(run->round_ms, run->sent_ms + pause_ms(run));

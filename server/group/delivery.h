@@ -68,7 +68,7 @@ struct delivery {
     uint32_t round;       /* 0: the first */
     uint32_t round_count; /* repeats after the first */
     uint64_t period_ms;
-    bool is_hurried; /* see delivery_hurry */
+    bool has_short_pauses; /* see delivery_hurry */
     uint64_t last_wait_ms;
     uint64_t begun_ms;
     uint64_t least_ms; /* earliest end; see delivery_keep */

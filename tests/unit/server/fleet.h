@@ -12,13 +12,19 @@ struct fleet {
     struct rig_member m[MEMBERS];
 };
 
-static inline void fleet_open_at(struct fleet *f, uint32_t level)
+/* Starts a new rig, which the caller may have configured, and registers the members. */
+static inline void fleet_start(struct fleet *f, struct rig *rig)
 {
     memset(f, 0, sizeof(*f));
-    f->rig = rig_ready_at(level);
+    f->rig = rig_start(rig);
     for (size_t i = 0; i < MEMBERS; i++)
         member_register(f->rig, &f->m[i], 14, (uint8_t)(10 + i));
     events_mark();
+}
+
+static inline void fleet_open_at(struct fleet *f, uint32_t level)
+{
+    fleet_start(f, rig_new_at(level));
 }
 
 static inline void fleet_open(struct fleet *f)

@@ -83,13 +83,9 @@ static void a_missing_server_holds_up_no_key(void **state)
 static void open_with_router(struct fleet *f)
 {
     static struct rig_member router;
-    *f = (struct fleet){.rig = rig_new()};
-    rig_opt_out_of_replay(&f->rig->groups[0]);
-    core_ready(f->rig->core, true);
-    rig_pass(f->rig, 2000);
-    rig_settle(f->rig);
-    for (size_t i = 0; i < MEMBERS; i++)
-        member_register(f->rig, &f->m[i], 14, (uint8_t)(10 + i));
+    struct rig *rig = rig_new();
+    rig_opt_out_of_replay(&rig->groups[0]);
+    fleet_start(f, rig);
     register_router(f->rig, &router);
     member_close(&router);
 }

@@ -474,15 +474,19 @@ static inline struct rig *rig_new(void)
 }
 
 /* Signing key, groups, keys: all committed. */
-static inline struct rig *rig_ready_at(uint32_t level)
+static inline struct rig *rig_start(struct rig *rig)
 {
-    struct rig *rig = rig_new_at(level);
     core_ready(rig->core, true);
     rig_settle(rig);
     rig_pass(rig, 2000);
     assert_non_null(ks_state_group_by_name(&rig->state, "G1"));
     assert_true(ks_state_group_by_name(&rig->state, "G1")->record.has_kek);
     return rig;
+}
+
+static inline struct rig *rig_ready_at(uint32_t level)
+{
+    return rig_start(rig_new_at(level));
 }
 
 static inline struct rig *rig_ready(void)

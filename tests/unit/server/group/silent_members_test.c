@@ -6,12 +6,7 @@
 /* Resets the group. All members except the first register again. */
 static void start_eviction(struct fleet *f)
 {
-    *f = (struct fleet){.rig = rig_new()};
-    core_ready(f->rig->core, true);
-    rig_pass(f->rig, 2000);
-    rig_settle(f->rig);
-    for (size_t i = 0; i < MEMBERS; i++)
-        member_register(f->rig, &f->m[i], 14, (uint8_t)(10 + i));
+    fleet_open(f);
     struct command reset = {.type = CMD_KEYS_ASKED,
                             .time_ms = rig_wall(f->rig),
                             .u.keys_asked = {.group_id = rig_g1(f->rig)->record.id, .kind = REQUEST_RESET}};
