@@ -50,7 +50,7 @@ def find_known_failure(simulator, output):
     """Return the name of the entry that describes a simulator's failure, or None. No entry can match a run with default settings."""
     changed = re.search(r'; changed: (?!none$)(.*)', output, re.MULTILINE)
     for name, entry in tomllib.loads(KNOWN_FAILURES.read_text()).items():
-        if (changed and entry['simulator'] == simulator and re.search(entry['message'], output) and
+        if (changed and re.fullmatch(entry['simulator'], simulator) and re.search(entry['message'], output) and
                 entry['settings'] and set(entry['settings']) <= set(changed[1].split(', '))):
             return name
     return None
