@@ -152,17 +152,24 @@ void gm_reporter_on_timer(struct agent *agent)
         reconnect(agent);
 }
 
-/* Regular reports wait until a registration has ended. An eviction may skip the member before then, unless a report
- * over the previous IKE SA shows that it is reachable. */
-void gm_reporter_on_hint(struct agent *agent)
+/* An eviction skips the member unless a report shows that it is reachable. That report therefore waits neither for a
+ * registration to end, nor for the last retry with a silent server. */
+void gm_reporter_on_hint(struct agent *agent, const struct endpoint *from)
 {
     struct gm_reports *reports = &agent->reports;
+    const size_t sender = gm_servers_find(&agent->servers, from);
+    const bool is_unanswered = agent->phase == GM_IDLE && reports->tries > 1 && reports->failed_rounds == 0;
     reports->hinted_until_ms = agent->env.now_ms + REPORT_HINT_FRESH_MS;
-    if (agent->phase != GM_REGISTERING || agent->config->gikev2)
+    if (is_unanswered && sender != GM_NO_SERVER && !endpoint_equal(from, &agent->ike.server)) {
+        gm_servers_note_hint(&agent->servers, sender);
+        reports->is_checking = true;
+        reconnect(agent);
+    } else if (agent->phase != GM_REGISTERING || agent->config->gikev2) {
         gm_reports_on_hint(reports);
-    else if (reports->supported && gm_ike_has_sa(&agent->ike) && reports->tries < GM_REPORT_TRIES &&
-             agent->env.now_ms >= reports->sent_ms + GM_REPORT_RUSH_MS)
+    } else if (reports->supported && gm_ike_has_sa(&agent->ike) && reports->tries < GM_REPORT_TRIES &&
+               agent->env.now_ms >= reports->sent_ms + GM_REPORT_RUSH_MS) {
         send_report(agent);
+    }
 }
 
 /* The current IKE SA would outlast a change of the credentials or proposals, so only a new one proves that the member

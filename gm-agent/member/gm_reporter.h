@@ -23,7 +23,8 @@ struct cleartext_watch {
 bool gm_reporter_suspects_new_server(const struct agent *agent, struct cleartext_watch *watch, uint64_t count,
                                      uint64_t now_ms);
 void gm_reporter_on_timer(struct agent *agent);
-void gm_reporter_on_hint(struct agent *agent); /* an unauthenticated request for a report */
+/* Handles an unauthenticated request for a report. */
+void gm_reporter_on_hint(struct agent *agent, const struct endpoint *from);
 /* Gathers the evidence for agent_clear_risk. The keys and the current IKE SA remain if that fails. */
 void gm_reporter_on_contact_check(struct agent *agent);
 /* Requests a report if the worst condition has differed from the reported one for AGENT_SETTLE_MS. */

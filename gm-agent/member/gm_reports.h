@@ -23,7 +23,7 @@ struct gm_reports {
     bool is_urgent;           /* A key server is waiting for that change. */
     uint64_t hinted_until_ms; /* Reports until then show that a hint has arrived. */
     uint64_t due_ms, sent_ms; /* when the next report is due, and when the latest was sent or 0 */
-    bool is_checking;         /* An operator awaits a new IKE SA and the answer to its first report. */
+    bool is_checking;         /* An operator or an eviction awaits the first report over a new IKE SA. */
     uint64_t sa_ms;           /* when the latest IKE SA was adopted */
     uint64_t answered_ms;     /* when the latest answer arrived, or 0 */
     bool lacks_quorum;        /* according to that answer */

@@ -56,7 +56,7 @@ static enum rank rank_of(const struct gm_servers *servers, size_t server, uint32
         learned_is_former_port(servers->env->learned, servers->env->config, address))
         return FORMER_PORT;
     /* A liveness hint can be forged, so it favours a silent server only after another failed attempt. */
-    if (is_recent(servers, servers->hint_ms) && addr_equal(&address->addr, &servers->hint_from) &&
+    if (is_recent(servers, servers->hint_ms) && endpoint_equal(address, &servers->hint_from) &&
         (!silent || retrying || servers->schedule->failed_rounds != 0))
         return SENT_HINT;
     if (servers->preferred & bit(server))
@@ -169,7 +169,7 @@ void gm_servers_allow_retry(struct gm_servers *servers, size_t server)
 void gm_servers_note_hint(struct gm_servers *servers, size_t server)
 {
     gm_servers_allow_retry(servers, server); /* The server may have started since this round tried it. */
-    servers->hint_from = servers->env->addresses->servers[server].addr;
+    servers->hint_from = servers->env->addresses->servers[server];
     servers->hint_ms = servers->env->now_ms;
 }
 

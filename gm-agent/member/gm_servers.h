@@ -29,7 +29,7 @@ struct gm_servers {
     uint32_t preferred;  /* the server whose answer made a registration necessary */
     uint64_t silent_ms[GM_SERVER_MAX];     /* when each last failed to respond; 0 if it has responded since */
     enum agent_stuck stuck[GM_SERVER_MAX]; /* Why the latest failed attempt with each server failed. */
-    struct addr hint_from;                 /* the unauthenticated source of the latest liveness hint */
+    struct endpoint hint_from;             /* the unauthenticated source of the latest liveness hint */
     uint64_t hint_ms;
     uint32_t without_quorum; /* the servers that have reported no quorum during the current search */
     uint64_t next_search_ms; /* No search starts earlier. */

@@ -81,6 +81,15 @@ static void watch_traffic(struct world *w, uint64_t duration_ms)
         harm_check_steady(w);
 }
 
+/* Only the primary sends the notices. The member still reaches the other servers. */
+static void lose_path_to_primary(struct world *w, struct party *member)
+{
+    for (struct sim_server *s = w->sim->servers; s < w->sim->servers + w->sim->server_count; s++)
+        if (w->sim->server_count > 1 && server_claims_primary(s))
+            member->unreached = s;
+    sim_trace(w->sim, "party %d: loses its path to the primary", member->index);
+}
+
 /* A member has the link of the reference network's remote site. It stays steady, so it must lose no traffic. */
 bool scenario_slow_link(struct world *w, struct target t)
 {
@@ -95,18 +104,23 @@ bool scenario_slow_link(struct world *w, struct target t)
     run_until_settled(w);
     if (draw(w, 2) == 0)
         take_site_offline(w, members[1]);
-    if (draw(w, 4) == 0)
+    const unsigned fault = draw(w, 4);
+    if (fault == 0)
         remote->host.unlucky_until_ms = w->sim->now_ms + UNLUCKY_MS;
+    else if (fault == 1)
+        lose_path_to_primary(w, remote);
     const bool done = evict(w, t);
     /* Few evictions lose enough datagrams to matter, so more follow. */
     for (int i = 0; i < EVICTIONS && done && remote->steady; i++) {
         struct change clear = {.action = "clear"};
         tally("case", "eviction with a steady member on a slow link");
         watch_traffic(w, GAP_MS);
+        remote->unreached = NULL;
         action_clear(w, t, &clear);
         json_object_set_new(clear.call.request, "now", json_false());
         change_submit(w, &clear, 1);
     }
+    remote->unreached = NULL;
     watch_traffic(w, DEADLINE_MS);
     remote->host.latency_ms = remote->host.loss = 0;
     if (!party_is_online(members[1]))

@@ -47,6 +47,8 @@ void party_go_offline(struct party *p, uint64_t duration_ms)
 static bool reaches(const struct host *host, const struct sim_server *server)
 {
     const struct party *p = host->context;
+    if (server == p->unreached)
+        return false;
     if (host->filter != FILTER_NONE) /* It counts as offline, but rekeys still arrive. */
         return true;
     return party_is_online(p) && (p->isolated ? server->index == p->world->isolated_server

@@ -124,6 +124,7 @@ struct party {
     bool unused;                         /* Likewise, because the router uses a later credential. */
     const struct party *previous_lessee; /* of its address; may be NULL */
     bool isolated;                       /* It reaches only the isolated server. */
+    const struct sim_server *unreached;  /* Its path to that server has failed. */
     bool straddles;                      /* It reaches both sides of a partition. */
     uint64_t offline_until_ms;
     unsigned resets_seen; /* of its group, when it last registered */

@@ -6,6 +6,7 @@
  * registrations that it has served. The group's first TEK has SPI 0x1001 and lasts 3600 s. world_tek()
  * takes an SPI and a lifetime in seconds. world_rekey() builds a rekey, and world_push() sends it by
  * unicast. world_miss_rekey() adds a TEK on the servers only. A round tries the servers in turn. */
+#include "proto/group/rekey_bundle.h"
 #include "tests/unit/gm-agent/world.h"
 
 #include "base/version.h"
@@ -260,6 +261,27 @@ static void reports_fail_over_to_another_server(void **state)
 }
 
 /* Once a report to the dead server has timed out, the registration skips that server. */
+/* An eviction repeats its hints every 1.5 s, and skips the member 6.5 s after the first one. */
+static void hints_from_another_server_hurry_the_failover_of_a_report([[maybe_unused]] void **state)
+{
+    for (unsigned is_dead = 0; is_dead <= 1; is_dead++) {
+        struct world *w = world_open(2, 3);
+        world_start(w);
+        world_run(w, 30000);
+        w->ks[0].dead = is_dead;
+        w->ks[1].dead = true;
+        w->ks[2].address.addr = w->agent.addresses.servers[2].addr = w->ks[1].address.addr;
+        w->ks[2].address.port = w->agent.addresses.servers[2].port = GDOI_PORT + 1;
+        for (int hint = 0; hint < 2; hint++) {
+            world_event(w, &(struct agent_event){AGENT_EVENT_DATAGRAM, w->ks[2].address,
+                                                 .datagram = rekey_report_hint()});
+            world_run(w, 1500);
+        }
+        assert_int_equal(w->ks[2].reports, is_dead);
+        world_close(w);
+    }
+}
+
 static void a_dead_server_costs_only_one_timeout(void **state)
 {
     (void)state;
@@ -483,6 +505,7 @@ int main(void)
         cmocka_unit_test(a_rekey_in_transit_needs_no_registration),
         cmocka_unit_test(the_member_reconnects_to_a_server_that_lost_the_ike_sa),
         cmocka_unit_test(reports_fail_over_to_another_server),
+        cmocka_unit_test(hints_from_another_server_hurry_the_failover_of_a_report),
         cmocka_unit_test(a_dead_server_costs_only_one_timeout),
         cmocka_unit_test(reports_back_off_while_no_server_responds),
         cmocka_unit_test(forged_unknown_keys_cause_only_occasional_reports),
