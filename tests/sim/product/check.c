@@ -154,6 +154,14 @@ static bool expires_early(const struct tek_record *tek, const struct group_recor
     return false;
 }
 
+/* A known failure needs a reset that starts before the previous rekey's TEK is activated. */
+static void note_pending_tek(const struct sim *sim)
+{
+    const struct sim_push *last = sim->push_count != 0 ? &sim->pushes[sim->push_count - 1] : NULL;
+    if (last != NULL && sim->now_ms < last->at_ms + (UINT64_C(1000) * last->activation_s))
+        settings_note("reset", "before-an-activation");
+}
+
 static void on_rekey(struct sim_server *s, const struct cmd_rekey *r, const struct ks_group *group)
 {
     struct sim *sim = s->sim;
@@ -177,6 +185,8 @@ static void on_rekey(struct sim_server *s, const struct cmd_rekey *r, const stru
     SIM_CHECK(sim, "I2", r->seq == sim->group_seq + counts || skips, "sequence number %u after %u", r->seq,
               sim->group_seq);
     sim->group_seq = r->seq;
+    if (r->kind == REKEY_RESET && group->record.config.protocol != GROUP_PROTOCOL_GDOI)
+        note_pending_tek(sim);
     unsigned activation_s = pushes ? check_sealed(s, r, group) : 0;
     push_add(sim, &(struct sim_push){.hash = pushes ? push_hash(r->push) : 0,
                                      .seq = r->seq,
