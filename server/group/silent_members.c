@@ -29,9 +29,10 @@ enum {
 
 struct roll {
     uint32_t answered;
-    uint32_t slow;    /* They have reported since the replacement began, but not answered yet. */
-    uint32_t silent;  /* although they were in contact recently */
-    uint32_t overdue; /* They were already silent for a long time. */
+    uint32_t slow;       /* They have reported since the replacement began, but not answered yet. */
+    uint32_t silent;     /* although they were in contact recently */
+    uint32_t overdue;    /* They were already silent for a long time. */
+    uint32_t locked_out; /* of the silent and overdue ones: their credential was replaced or has expired */
 };
 
 static uint64_t contact_ms(const struct core *core, const struct ks_member *member)
@@ -89,11 +90,13 @@ static struct roll call_roll(const struct core *core, const struct ks_group *gro
     const struct ks_member *member;
     struct roll roll = {};
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
-        if (replacement_has_answer(r, &member->record))
-            roll.answered++;
-        else if (!replacement_awaits(r, &member->record))
+        const bool has_answer = replacement_has_answer(r, &member->record);
+        roll.answered += has_answer;
+        if (has_answer || !replacement_awaits(r, &member->record))
             continue;
-        else if (contact_ms(core, member) > r->step_ms && can_register(core, member))
+        const bool is_locked_out = !can_register(core, member);
+        roll.locked_out += is_locked_out;
+        if (contact_ms(core, member) > r->step_ms && !is_locked_out)
             roll.slow++;
         else if (cut_off_is_overdue(member, MAX(contact_ms(core, member), whole_ms), now_ms))
             roll.overdue++;
@@ -121,12 +124,13 @@ void silent_members_check(struct core *core, const struct ks_group *group, struc
     if (!patience->is_primary)
         return;
     const struct roll roll = call_roll(core, group);
-    if (roll.answered != patience->answered)
+    if (roll.answered > patience->answered)
         patience->answered_ms = core->now_ms;
     patience->answered = roll.answered;
 
-    /* If most members are silent, the fault is probably on the servers' side. */
-    if (roll.slow != 0 || roll.silent + roll.overdue == 0 || roll.answered < roll.silent + roll.overdue)
+    /* If most members that could register are silent, the fault is probably on the servers' side. */
+    const uint32_t missing = roll.silent + roll.overdue;
+    if (roll.slow != 0 || missing == 0 || roll.answered < MAX(missing - roll.locked_out, 1))
         return;
     /* A server that has restarted meanwhile has forgotten the registrations that were in progress. */
     const bool was_split =

@@ -3,8 +3,8 @@
 #include "server/group/group_internal.h"
 #include "tests/unit/server/fleet.h"
 
-/* Resets the group. All members except the first register again. */
-static void start_eviction(struct fleet *f)
+/* Resets the group. All members except the first few register again. */
+static void start_eviction_without(struct fleet *f, size_t silent_count)
 {
     fleet_open(f);
     struct command reset = {.type = CMD_KEYS_ASKED,
@@ -13,8 +13,13 @@ static void start_eviction(struct fleet *f)
     rig_apply(f->rig, &reset, NULL, NULL);
     rig_pass(f->rig, 1000);
     rig_wire_clear(f->rig);
-    for (size_t i = 1; i < MEMBERS; i++)
+    for (size_t i = silent_count; i < MEMBERS; i++)
         assert_ok(member_pull(f->rig, &f->m[i], 3333));
+}
+
+static void start_eviction(struct fleet *f)
+{
+    start_eviction_without(f, 1);
 }
 
 static bool skips_within(struct fleet *f, uint32_t duration_ms)
@@ -41,6 +46,33 @@ static void a_brief_absence_of_a_server_leaves_time_for_a_failover([[maybe_unuse
     f.rig->contact = CONTACT_WHOLE;
     assert_false(skips_within(&f, 16000));
     assert_true(skips_within(&f, 5000));
+    fleet_close(&f);
+}
+
+static void members_with_a_replaced_key_do_not_form_a_silent_majority([[maybe_unused]] void **state)
+{
+    for (unsigned is_replaced = 0; is_replaced <= 1; is_replaced++)
+        for (size_t silent_count = MEMBERS - 1; silent_count <= MEMBERS; silent_count++) {
+            struct fleet f;
+            start_eviction_without(&f, silent_count);
+            for (size_t i = 0; i < silent_count; i++)
+                ((struct ks_member *)record_of(&f, i))->record.key.replaced = is_replaced;
+            assert_int_equal(skips_within(&f, 10000), is_replaced && silent_count < MEMBERS);
+            fleet_close(&f);
+        }
+}
+
+static void the_removal_of_a_member_that_has_answered_does_not_extend_the_wait([[maybe_unused]] void **state)
+{
+    struct fleet f;
+    start_eviction(&f);
+    assert_false(skips_within(&f, 7000));
+    struct command bar = {.type = CMD_MEMBER_BARRED,
+                          .time_ms = rig_wall(f.rig),
+                          .u.member_barred = {.group_id = rig_g1(f.rig)->record.id,
+                                              .identity = identity_from_addr(&f.m[1].at.addr)}};
+    rig_apply(f.rig, &bar, NULL, NULL);
+    assert_true(skips_within(&f, 1500));
     fleet_close(&f);
 }
 
@@ -114,6 +146,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_silent_member_is_skipped_after_eight_seconds),
         cmocka_unit_test(a_brief_absence_of_a_server_leaves_time_for_a_failover),
+        cmocka_unit_test(members_with_a_replaced_key_do_not_form_a_silent_majority),
+        cmocka_unit_test(the_removal_of_a_member_that_has_answered_does_not_extend_the_wait),
         cmocka_unit_test(only_a_requested_report_extends_the_wait),
         cmocka_unit_test(an_eviction_hurries_the_copies_of_an_earlier_rekey),
     };
