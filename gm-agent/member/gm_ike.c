@@ -51,11 +51,17 @@ void gm_ike_retransmit_at(struct gm_ike *ike, uint64_t at_ms)
     ike->gikev2_attempt.ike.resend_ms = MIN(ike->gikev2_attempt.ike.resend_ms, at_ms);
 }
 
+uint64_t gm_ike_urgent_timeout_ms(uint32_t rto_ms)
+{
+    enum { URGENT_TIMEOUT_MS = 4000 };
+    return MAX(URGENT_TIMEOUT_MS, 4 * (uint64_t)rto_ms);
+}
+
 bool gm_ike_limit_first_request(struct gm_ike *ike)
 {
     struct registration *gdoi = &ike->gdoi_attempt;
     struct ike2_session *gikev2 = &ike->gikev2_attempt.ike;
-    const uint64_t timeout_ms = MAX(GM_URGENT_TIMEOUT_MS, 4 * (uint64_t)ike->rto_ms);
+    const uint64_t timeout_ms = gm_ike_urgent_timeout_ms(ike->rto_ms);
     if (registration_active(gdoi) && !gdoi->heard)
         gdoi->deadline_ms = MIN(gdoi->deadline_ms, gdoi->requested_ms + timeout_ms);
     else if (gikev2->state == IKE2_INITIALIZING && !gikev2->computing)

@@ -10,8 +10,6 @@
 #include "proto/gdoi/member_registration.h"
 #include "proto/gikev2/gsa_rekey.h"
 
-enum { GM_URGENT_TIMEOUT_MS = 4000 }; /* for a request after a hint, unless the link is slow */
-
 enum gm_outcome_kind {
     GM_OUTCOME_NONE,
     /* The fields of gm_outcome that each kind uses are in parentheses. These kinds end the attempt: */
@@ -127,6 +125,8 @@ bool gm_ike_is_busy(const struct gm_ike *ike);
 void gm_ike_send_refusal(struct gm_ike *ike, enum gm_notice notice, const char *why);
 /* Retransmits the attempt's request by at_ms. */
 void gm_ike_retransmit_at(struct gm_ike *ike, uint64_t at_ms);
+/* Returns the timeout of a request after a hint, on a link with that retransmission timeout. */
+uint64_t gm_ike_urgent_timeout_ms(uint32_t rto_ms);
 /* If the attempt's server has not responded yet, gives it only the urgent timeout, and returns true. */
 bool gm_ike_limit_first_request(struct gm_ike *ike);
 /* These three discard state without informing the server. */

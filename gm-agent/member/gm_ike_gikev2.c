@@ -12,7 +12,7 @@
 #include "proto/ike/informational.h"
 
 enum {
-    LIVENESS_MS = 45000,      /* of silence before a check, plus up to 20% of jitter */
+    LIVENESS_MS = 45000, /* of silence before a check, plus up to 20% of jitter */
     KEEPALIVE_MS = 20000,
     SA_REKEY_PERCENT = 80, /* of ike.lifetime_s, minus up to 10 percentage points of jitter */
     SA_REKEY_RETRY_MS = 30000,
@@ -91,7 +91,7 @@ void gm_ike_limit_timeout(struct gm_ike *ike)
 {
     struct ike2_session *s = &ike->gikev2_session.ike;
     if (ike->reports->unknown_spi == GM_REPORT_URGENT_SPI)
-        s->deadline_ms = MIN(s->deadline_ms, ike->env->now_ms + MAX(GM_URGENT_TIMEOUT_MS, 4 * s->rto_ms));
+        s->deadline_ms = MIN(s->deadline_ms, ike->env->now_ms + gm_ike_urgent_timeout_ms(s->rto_ms));
 }
 
 /* Sends an INFORMATIONAL request with one notification, or a liveness check if type is 0. Only one request may be

@@ -260,7 +260,6 @@ static void reports_fail_over_to_another_server(void **state)
     world_close(w);
 }
 
-/* Once a report to the dead server has timed out, the registration skips that server. */
 /* An eviction repeats its hints every 1.5 s, and skips the member 6.5 s after the first one. */
 static void hints_from_another_server_hurry_the_failover_of_a_report([[maybe_unused]] void **state)
 {
@@ -282,6 +281,7 @@ static void hints_from_another_server_hurry_the_failover_of_a_report([[maybe_unu
     }
 }
 
+/* Once a report to the dead server has timed out, the registration skips that server. */
 static void a_dead_server_costs_only_one_timeout(void **state)
 {
     (void)state;
