@@ -190,6 +190,19 @@ static void a_hint_does_not_shorten_the_wait_for_a_server_that_has_responded([[m
     world_close(w);
 }
 
+static void a_hint_does_not_lead_back_to_a_server_that_has_refused([[maybe_unused]] void **state)
+{
+    struct world *w = world_open(3, 2);
+    w->ks[0].refuses = true;
+    w->ks[1].dead = true;
+    world_start(w);
+    world_run(w, 2000);
+    report_hint_from(w, 0);
+    world_run(w, 7000);
+    assert_int_equal(w->agent.stats.attempts, 2);
+    world_close(w);
+}
+
 static void a_hint_ends_the_back_off_after_silence_but_not_after_a_refusal([[maybe_unused]] void **state)
 {
     for (unsigned refuses = 0; refuses <= 1; refuses++) {
@@ -542,6 +555,7 @@ int main(void)
         cmocka_unit_test(forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_server),
         cmocka_unit_test(a_hint_from_another_server_shortens_the_wait_for_a_silent_one),
         cmocka_unit_test(a_hint_does_not_shorten_the_wait_for_a_server_that_has_responded),
+        cmocka_unit_test(a_hint_does_not_lead_back_to_a_server_that_has_refused),
         cmocka_unit_test(a_hint_ends_the_back_off_after_silence_but_not_after_a_refusal),
         cmocka_unit_test(a_wrong_pre_shared_key_is_logged_and_the_next_server_is_tried),
         cmocka_unit_test(a_refusal_ends_the_attempt_immediately),
