@@ -99,8 +99,8 @@ static bool is_outdated(const struct sim_member *m)
     return m->outdated;
 }
 
-/* "Offline branches" in docs/security/model.md: an eviction may skip a member that is offline for much of its wait. That
- * member needs a moment to register when it returns. */
+/* "Offline branches" in docs/security/model.md: an eviction may skip a member that is offline for much of its wait. This
+ * excuses nothing here, but identifies an entry of known-failures.toml. */
 static bool is_returning_to_reset(const struct sim_member *m)
 {
     enum { TOLERATED_MS = 5000, REGISTER_MS = 3000 };
@@ -119,7 +119,7 @@ static bool is_asked(struct sim_member *m, const struct sim_keys *keys)
     if (back_ms != 0 && now_ms < back_ms + (keys->has_out ? 0 : BACK_MS))
         return false;
     return m->live && m->thief == NULL && !m->unsure && !is_behind(m) && !is_outdated(m) &&
-           !is_returning_to_reset(m) && now_ms >= m->sim->op->gap_until_ms;
+           now_ms >= m->sim->op->gap_until_ms;
 }
 
 static bool reads(const struct sim_keys *keys, uint32_t spi)
@@ -317,6 +317,8 @@ bool traffic_look(struct sim *sim, bool sure)
         struct sim_member *m = &sim->members[i];
         member_keys(m, &keys[i]);
         asked[i] = is_asked(m, &keys[i]);
+        if (sure && is_returning_to_reset(m))
+            settings_note("branch", "offline-during-a-reset");
         show(m, &keys[i]);
         check_nonce(m, &keys[i]);
         gikev2_check_failover(m);
