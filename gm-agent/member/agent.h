@@ -102,6 +102,8 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
 bool agent_is_rejected(const struct agent *agent);
 /* True if the latest round failed, and a key server refused the member or most rejected its credentials. */
 bool agent_is_denied(const struct agent *agent);
+/* True if the round in progress has rejected an outdated offer, which its server counts as a registration. */
+bool agent_has_rejected_offer(const struct agent *agent);
 /* True if the member cannot send, because the outbound TEK's AES-GCM counter ended with an earlier agent. */
 bool agent_lost_counter(const struct agent *agent);
 /* Returns the monotonic time at which the member's keys run out if it reaches no key server, or 0 if it cannot

@@ -10,6 +10,11 @@ bool agent_is_rejected(const struct agent *agent)
            (stuck == STUCK_SECRET || stuck == STUCK_PHASE1 || stuck == STUCK_REFUSED);
 }
 
+bool agent_has_rejected_offer(const struct agent *agent)
+{
+    return agent->phase == GM_REGISTERING && agent->servers.fallback != FALLBACK_NONE;
+}
+
 bool agent_is_denied(const struct agent *agent)
 {
     const struct gm_servers *servers = &agent->servers;

@@ -255,6 +255,30 @@ static void a_restart_returns_to_old_keys_only_if_a_primary_asks(void **state)
     }
 }
 
+/* An outdated server records a registration, so only the member knows that it failed. */
+static void rejected_offers_are_reported_while_the_round_waits_for_a_dead_server(void **state)
+{
+    (void)state;
+    for (unsigned outdated = 1; outdated <= 2; outdated++) {
+        struct world *w = partitioned(11, false);
+        cut_off(w, 1);
+        struct tek next = world_tek(w, NEW_SPI, 3600);
+        world_push(w, world_rekey(w, &next, push_buffer));
+        world_run(w, 2000);
+        w->ks[1].dead = outdated == 1;
+        w->ks[2].dead = true;
+        register_again(w);
+        assert_int_equal(w->agent.stats.registrations, 1);
+        assert_int_equal(agent_reportable_condition(&w->agent).id, COND_KEYS_OUTDATED);
+        assert_string_equal(w->ks[0].report.why, ""); /* One server may merely lag. */
+        assert_int_equal(strstr(w->ks[1].report.why, "out of date") != NULL, outdated == 2);
+        world_run(w, TIMEOUTS_MS);
+        assert_int_equal(w->agent.stats.registrations, 2);
+        assert_string_equal(w->ks[outdated - 1].report.why, "");
+        world_close(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -269,6 +293,7 @@ int main(void)
         cmocka_unit_test(a_restored_cluster_is_accepted),
         cmocka_unit_test(a_restored_primary_that_asks_for_a_registration_gets_it_at_once),
         cmocka_unit_test(a_restart_returns_to_old_keys_only_if_a_primary_asks),
+        cmocka_unit_test(rejected_offers_are_reported_while_the_round_waits_for_a_dead_server),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);
