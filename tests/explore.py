@@ -18,12 +18,12 @@ import subprocess
 import sys
 import tempfile
 import time
-import tomllib
 from pathlib import Path
+
+from sim.known_failures import find_known_failure
 
 PROGRAMS = 'build/check/tests'
 LOGS = 'build/explore'
-KNOWN_FAILURES = Path(__file__).resolve().parent / 'sim/known-failures.toml'
 SEEDS = range(10**8, 2**32)  # The tests' fixed seeds are lower.
 HANG_S = 300
 TURNS_MIN = 4  # Each share is divided into turns, so that an overrun does not starve the last search.
@@ -44,16 +44,6 @@ SIMULATORS = {
     'sim_proto_main_mode_sim_test': '{program} --seed {seed}',
     'sim_server_announce_sim_test': 'env ANNOUNCE_SEED={seed} {program}',
 }
-
-
-def find_known_failure(simulator, output):
-    """Return the name of the entry that describes a simulator's failure, or None. No entry can match a run with default settings."""
-    changed = re.search(r'; changed: (?!none$)(.*)', output, re.MULTILINE)
-    for name, entry in tomllib.loads(KNOWN_FAILURES.read_text()).items():
-        if (changed and re.fullmatch(entry['simulator'], simulator) and re.search(entry['message'], output) and
-                entry['settings'] and set(entry['settings']) <= set(changed[1].split(', '))):
-            return name
-    return None
 
 
 async def run(command, timeout_s):

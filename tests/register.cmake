@@ -12,12 +12,12 @@ else()
     set(optimized ${PROJECT_BINARY_DIR})
 endif()
 
-# quorate_test(CATEGORY NAME [BACKGROUND] [NICE number] [LIMIT_S seconds] COMMAND target-or-program argument...)
+# quorate_test(CATEGORY NAME [BACKGROUND] [NICE number] [LIMIT_S seconds] [RUNNER script] COMMAND target-or-program argument...)
 #
 # The category is a label, and tests/run prints its CPU time. A BACKGROUND test does not depend on real time, so it starts early and runs at
 # low priority on the CPU time that the others leave. tests/run sets the number of slots for each kind.
 function(quorate_test category name)
-    cmake_parse_arguments(PARSE_ARGV 2 ARG BACKGROUND "NICE;LIMIT_S" COMMAND)
+    cmake_parse_arguments(PARSE_ARGV 2 ARG BACKGROUND "NICE;LIMIT_S;RUNNER" COMMAND)
     list(POP_FRONT ARG_COMMAND program)
     if(program IN_LIST optimized_targets)
         set(program ${optimized}/tests/${program})
@@ -30,6 +30,6 @@ function(quorate_test category name)
         set(properties RESOURCE_GROUPS background:1 COST 1000)
     endif()
     add_test(NAME ${name} COMMAND ${PROJECT_SOURCE_DIR}/tests/lib/run_test.sh ${PROJECT_BINARY_DIR}/test-logs ${category} ${name}
-             "${ARG_NICE}" "${ARG_LIMIT_S}" -- ${program} ${ARG_COMMAND})
+             "${ARG_NICE}" "${ARG_LIMIT_S}" -- ${ARG_RUNNER} ${program} ${ARG_COMMAND})
     set_tests_properties(${name} PROPERTIES LABELS ${category} SKIP_RETURN_CODE 77 ${properties})
 endfunction()

@@ -31,7 +31,7 @@ json_t *settings_json(const struct group_config *config);
 const struct gm_config *settings_agent(void);
 
 /* These record how the run differs from a new installation. After a failure, settings_print writes that to
- * stderr, where tests/explore.py compares it with known-failures.toml. */
+ * stderr, where known_failures.py compares it with known-failures.toml. */
 void settings_note(const char *name, const char *value);
 void settings_note_group(const struct group_config *config);
 void settings_print(void);

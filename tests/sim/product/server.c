@@ -160,6 +160,11 @@ void server_step_clock(struct sim_server *s)
     enum { OFF_MAX_MS = 5 * 3600 * 1000 };
     s->wall_shift = (int64_t)sim_below(s->sim, 2 * OFF_MAX_MS) - OFF_MAX_MS;
     sim_trace(s->sim, "server %d: wall clock is off by %lld ms", s->index, (long long)s->wall_shift);
+    unsigned far_ahead = 0;
+    for (unsigned i = 0; i < s->sim->server_count; i++)
+        far_ahead += s->sim->servers[i].wall_shift > OFF_MAX_MS / 5;
+    if (far_ahead > s->sim->server_count / 2) /* This only identifies a known failure. */
+        settings_note("wall_clocks", "mostly-hours-ahead");
 }
 
 void server_init(struct sim *sim, int index)

@@ -509,6 +509,9 @@ static void check_failure(const struct look *l, int router, const char *identity
     char address[ADDR_TEXT_MAX];
     const struct router_facts *r = &l->facts->routers[router];
     const char *fault = fault_texts[watches[router].due];
+    for (int i = 0; i < l->facts->router_count; i++) /* This only identifies a known failure. */
+        if (l->facts->routers[i].site == r->site && !same_group(l->facts->routers[i].host, r->host))
+            settings_note("agents", "one-identity-in-two-groups");
     EXPECT_HEALTH(l, "no missed failure", needs_attention(row) || !r->known,
                   "router %d (%s) %s, but its row is %s", router, identity, fault, dump(row));
     EXPECT_HEALTH(l, "no missed failure",
