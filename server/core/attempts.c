@@ -182,6 +182,9 @@ void attempts_step(struct attempts *attempts, const struct addr *peer, enum atte
         attempt->authenticated = attempt->registered = true;
         attempt->retransmissions = 0;
         break;
+    case ATTEMPT_ANSWERED:
+        attempt->retransmissions = 0;
+        break;
     }
 }
 

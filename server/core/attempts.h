@@ -46,6 +46,7 @@ enum attempt_step {
     ATTEMPT_CONFIRMED,     /* It answered the policy. */
     ATTEMPT_DEFERRED,      /* The server made it start again. */
     ATTEMPT_REGISTERED,
+    ATTEMPT_ANSWERED, /* Its first report over an IKE SA shows that it received the replies. */
 };
 
 void attempts_step(struct attempts *attempts, const struct addr *peer, enum attempt_step step,

@@ -101,6 +101,7 @@ struct ike_sa {
     struct ike_work *work;      /* NULL when idle */
     uint64_t expires_ms;        /* established */
     bool is_retired;            /* It predates the current trust anchors, and serves no registration. */
+    bool has_reported;          /* The member has sent a status report over it. */
     uint64_t proof_tag;         /* ks_claim_tag when it began: what the peer proves itself by */
     uint64_t receipt_version;   /* of the receipt that the member has acknowledged; 0: none */
     struct ike_sa *prev, *next; /* half open: by age; established: by last use */

@@ -57,6 +57,21 @@ static void a_registration_ends_the_failure_unless_its_reply_is_lost(void **stat
     assert_int_equal(o.kind, OBSERVED_REPLY_LOST);
 }
 
+static void retransmissions_on_a_slow_link_are_no_failure_once_the_member_reports(void **state)
+{
+    (void)state;
+    struct observation o;
+    for (uint64_t round = 1; round <= 6; round++) {
+        attempts_step(&table, &peer, ATTEMPT_AUTHENTICATED, round * 10);
+        assert_false(is_reported(round * 10, &o));
+        if (round <= 3) /* An IKE SA may be opened only for reports. */
+            attempts_step(&table, &peer, ATTEMPT_REGISTERED, round * 10);
+        attempts_step(&table, &peer, ATTEMPT_RETRANSMITTED, round * 10);
+        attempts_step(&table, &peer, ATTEMPT_RETRANSMITTED, round * 10);
+        attempts_step(&table, &peer, ATTEMPT_ANSWERED, round * 10);
+    }
+}
+
 static void other_addresses_do_not_displace_a_peer_that_keeps_failing(void **state)
 {
     (void)state;
@@ -190,6 +205,7 @@ int main(void)
         cmocka_unit_test(unused_rekeys_are_reported_until_one_is_used),
         cmocka_unit_test_setup(two_failures_are_reported_for_ten_minutes, clear),
         cmocka_unit_test_setup(a_registration_ends_the_failure_unless_its_reply_is_lost, clear),
+        cmocka_unit_test_setup(retransmissions_on_a_slow_link_are_no_failure_once_the_member_reports, clear),
         cmocka_unit_test_setup(other_addresses_do_not_displace_a_peer_that_keeps_failing, clear),
         cmocka_unit_test_setup(a_flood_of_unknown_peers_does_not_hide_a_later_failure, clear),
     };
