@@ -509,16 +509,15 @@ static void check_failure(const struct look *l, int router, const char *identity
     char address[ADDR_TEXT_MAX];
     const struct router_facts *r = &l->facts->routers[router];
     const char *fault = fault_texts[watches[router].due];
-    for (int i = 0; i < l->facts->router_count; i++) /* This only identifies a known failure. */
-        if (l->facts->routers[i].site == r->site && !same_group(l->facts->routers[i].host, r->host))
-            settings_note("agents", "one-identity-in-two-groups");
-    EXPECT_HEALTH(l, "no missed failure", needs_attention(row) || !r->known,
-                  "router %d (%s) %s, but its row is %s", router, identity, fault, dump(row));
-    EXPECT_HEALTH(l, "no missed failure",
-                  !has_text(l->health, "state", "healthy") &&
-                      is_named(l, identity, addr_format(&r->host->config.local.addr, address)),
-                  "router %d (%s) %s, but health has only %s", router, identity, fault,
-                  dump(json_object_get(l->health, "problems")));
+    const bool is_listed = needs_attention(row) || !r->known;
+    const bool is_reported = !has_text(l->health, "state", "healthy") &&
+                             is_named(l, identity, addr_format(&r->host->config.local.addr, address));
+    for (int i = 0; i < l->facts->router_count && !(is_listed && is_reported); i++)
+        host_note_second_agent(r->host, l->facts->routers[i].host);
+    EXPECT_HEALTH(l, "no missed failure", is_listed, "router %d (%s) %s, but its row is %s", router, identity,
+                  fault, dump(row));
+    EXPECT_HEALTH(l, "no missed failure", is_reported, "router %d (%s) %s, but health has only %s", router,
+                  identity, fault, dump(json_object_get(l->health, "problems")));
     tally("health reports a router that", fault);
     if (r->known && !health_is_member(l->server, r->host))
         tally("health reports a router that", "was dropped from its group");

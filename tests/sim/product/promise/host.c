@@ -112,6 +112,13 @@ bool host_fails_to_register(const struct host *h)
     return false;
 }
 
+void host_note_second_agent(const struct host *h, const struct host *other)
+{
+    if (other != h && addr_equal(&h->config.local.addr, &other->config.local.addr) &&
+        (other->running || strcmp(h->config.group_name, other->config.group_name) != 0))
+        settings_note("agents", "two-at-one-address");
+}
+
 static void note_keys(struct host *h)
 {
     struct datapath_state state;

@@ -162,6 +162,8 @@ void host_offer(struct host *host, const struct sim_server *from, const struct e
 bool host_has_contact(const struct host *host, const struct sim_server *server); /* in both directions */
 bool host_accepts(const struct host *host, uint32_t spi);
 bool host_fails_to_register(const struct host *host);
+/* Before a check fails: notes if a second agent has the host's address, which identifies a known failure. */
+void host_note_second_agent(const struct host *host, const struct host *other);
 static inline uint64_t host_mono_ms(const struct host *host)
 {
     return (host->sim->now_ms - host->lost_ms) * (uint64_t)((int64_t)MILLION + host->drift_ppm) / MILLION;

@@ -155,10 +155,12 @@ void harm_check_steady(const struct world *w)
         const struct party *from = w->parties[i];
         for (int j = 0; j < w->party_count && from->steady && can_be_steady(from); j++) {
             const struct party *to = w->parties[j];
-            SIM_CHECK(w->sim, "no lost traffic",
-                      !to->steady || !can_be_steady(to) || to->group != from->group ||
-                          party_accepts(to, from->sends),
-                      "party %d cannot send to party %d, after %s", i, j, w->action);
+            const bool is_met = !to->steady || !can_be_steady(to) || to->group != from->group ||
+                                party_accepts(to, from->sends);
+            for (int k = 0; k < w->party_count && !is_met; k++)
+                host_note_second_agent(&to->host, &w->parties[k]->host);
+            SIM_CHECK(w->sim, "no lost traffic", is_met, "party %d cannot send to party %d, after %s", i, j,
+                      w->action);
         }
     }
 }
