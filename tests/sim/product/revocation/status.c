@@ -123,6 +123,8 @@ static struct router_facts facts_of(struct party *p, unsigned serving)
     p->has_registered &= facts.role == ROUTER_AUTHORIZED;
     p->known &= facts.role == ROUTER_AUTHORIZED;
     facts.known = p->known;
+    if (p->known && !party_is_online(p) && !is_provisioned(p)) /* This only identifies a known failure. */
+        settings_note("branch", "offline-and-not-provisioned");
     p->was_withdrawn = false;
     return facts;
 }
