@@ -11,6 +11,7 @@ set -u
 directory=$1 category=$2 name=$3 niceness=${4:-0}
 # The default only ends a test that hangs. One with a low priority can last as long as the whole run.
 limit_s=${5:-5400}
+[ "${QUORATE_LOW_PRIORITY:-0}" != 1 ] || limit_s=5400 # A background test runs this one.
 [ "${QUORATE_LONG:-0}" != 1 ] || limit_s=14400 # LIMIT_S is meant for the short form of a test.
 shift 6
 out=${name#tests/}
