@@ -13,7 +13,7 @@ KNOWN_FAILURES = Path(__file__).resolve().with_name('known-failures.toml')
 
 
 def find_known_failure(simulator, output):
-    """Return the name of the entry that describes a simulator's failure, or None. No entry can match a run with default settings."""
+    """Return the name of the entry that describes a simulator's failure, or None. No entry can match a run with "changed: none"."""
     changed = re.search(r'; changed: (?!none$)(.*)', output, re.MULTILINE)
     for name, entry in tomllib.loads(KNOWN_FAILURES.read_text()).items():
         if (changed and re.fullmatch(entry['simulator'], simulator) and re.search(entry['message'], output) and
