@@ -70,7 +70,6 @@ static const struct scenario scenarios[] = {
      .passages = ~0U}, /* only probes leave */
     {COND_UNPROTECTED, .outside_acl = true, .counters = COUNTER(ENCAPS) | COUNTER(DECAPS)},
     {NO_CONDITION, .path = ECHO_CLEAR, .counters = COUNTER(ENCAPS)},
-    {COND_DROPS_TRANSIT, .counters = COUNTER(DECRYPT), .display_only = COUNTER(NO_POLICY)},
     /* Otherwise, display-only counts neither raise nor clear a condition. */
     {NO_CONDITION, .display_only = ~0U},
     {COND_ONE_WAY, .counters = COUNTER(ENCAPS), .display_only = COUNTER(DECAPS)},

@@ -225,7 +225,7 @@ static void the_routers_addresses_and_routes_decide_where_the_list_applies(void 
     static const struct topology topology = {
         .links = {{"wan0", WAN, .role = LINK_WAN, .up = true},
                   {"lan0", LAN, .role = LINK_LAN, .up = true},
-                  {"lte0", MODEM, .role = LINK_TRANSIT, .up = true, .upstream = true}},
+                  {"lte0", MODEM, .role = LINK_TRANSIT, .up = true}},
         .addresses = {{{AF_INET, {10, 1, 20, 2}}, {{AF_INET, {10, 1, 20}}, 24}, .link = 0},
                       {{AF_INET, {192, 168, 13, 1}}, {{AF_INET, {192, 168, 13}}, 24}, .link = 1},
                       {{AF_INET, {192, 168, 14, 1}}, {{AF_INET, {192, 168, 14}}, 24}, .link = 2}},
