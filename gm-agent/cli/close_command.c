@@ -7,7 +7,7 @@
 #include "gm-agent/daemon/status_client.h"
 #include "gm-agent/datapath/backend_choice.h"
 #include "gm-agent/reconcile/forwarding.h"
-#include "gm-agent/router/router.h"
+#include "gm-agent/site/router.h"
 
 /* Without a readable configuration or working rules, only this keeps cleartext in. */
 static int close_all(const char *config_path)

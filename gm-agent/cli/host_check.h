@@ -2,7 +2,7 @@
 #ifndef GM_AGENT_CLI_HOST_CHECK_H
 #define GM_AGENT_CLI_HOST_CHECK_H
 
-#include "gm-agent/router/router.h"
+#include "gm-agent/site/router.h"
 
 /* Returns static text if an agent with this configuration could not run here, or NULL. */
 const char *host_check_obstacle(const struct gm_config *config);

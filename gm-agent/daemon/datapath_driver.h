@@ -7,7 +7,7 @@
 #include "gm-agent/datapath/guard/drop_log.h"
 #include "gm-agent/member/agent.h"
 #include "gm-agent/reconcile/reconciler.h"
-#include "gm-agent/router/router.h"
+#include "gm-agent/site/router.h"
 
 struct datapath_driver {
     uv_loop_t *uv;

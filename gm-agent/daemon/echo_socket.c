@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/ignore.h"
 #include "base/loop_uv_poll.h"
-#include "gm-agent/router/router_probe.h"
+#include "gm-agent/site/router_probe.h"
 
 enum { ECHO_REPLY = 0, ECHO_REQUEST = 8, ICMP_HEADER = 8, REPLIES_MAX = 16, TIMER_MS_MIN = 5 };
 enum { RAW_ICMP_FILTER = 1 }; /* ICMP_FILTER of linux/icmp.h, which conflicts with net/if.h */

@@ -3,7 +3,7 @@
 #define GM_AGENT_DAEMON_PATH_PROBER_H
 
 #include "gm-agent/daemon/datapath_driver.h"
-#include "gm-agent/router/router_networks.h"
+#include "gm-agent/site/router_networks.h"
 
 struct path_prober {
     const struct datapath_driver *datapath;

@@ -5,8 +5,8 @@
 #define GM_AGENT_EXPLAIN_EXPLAIN_H
 
 #include "gm-agent/health/traffic.h"
-#include "gm-agent/router/router_networks.h"
 #include "gm-agent/show/status.h"
+#include "gm-agent/site/router_networks.h"
 
 enum { EXPLAIN_WATCH_MS = 3000 }; /* how long the counters are observed */
 

@@ -9,7 +9,7 @@
 #include "gm-agent/health/traffic.h"
 #include "gm-agent/member/agent.h"
 #include "gm-agent/member/echo_probe.h"
-#include "gm-agent/router/router_networks.h"
+#include "gm-agent/site/router_networks.h"
 
 /* The host at one moment. Pointers are borrowed, and each text is NULL if there is no such problem. */
 struct host_sample {

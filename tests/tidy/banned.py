@@ -169,7 +169,7 @@ PLANTED = [
     ("proto/wire/a.h", "static int f(void) { return atoi (x); }"),
     ("server/a.c", "    int x = rand();"),
     ("gm-agent/a.c", '    f("/* no comment "); system("reboot"); /* */'),
-    ("gm-agent/router/a.c", "    ioctl(fd, SIOCGIFMTU, &request);"),
+    ("gm-agent/site/a.c", "    ioctl(fd, SIOCGIFMTU, &request);"),
     ("gm-agent/b.c", "    open_watcher(RTMGRP_LINK);"),
     ("storage/a.c", "    (void)unlink(path);"),
     ("cluster/a.c", "    int x; // TO" + "DO: later"),

@@ -1,0 +1,110 @@
+/* router_nat.c - finds source NAT rules that are meant for protected traffic, but that the user back end bypasses. */
+#include <stdio.h> /* libnftnl/expr.h names FILE */
+
+#include <libnftnl/expr.h>
+#include <linux/netfilter/nf_tables.h>
+#include <string.h>
+
+#include "gm-agent/check/router_checks.h"
+#include "gm-agent/firewall/firewall_parts.h"
+
+enum { TRANSLATION_MAX = 64, IPV4_LEN = 4 };
+
+struct translation {
+    struct nftnl_rule *rule;
+    struct addr to;
+};
+
+static bool is_named(const struct nftnl_expr *e, uint16_t attribute, const char *name)
+{
+    const char *found = nftnl_expr_get_str(e, attribute);
+    return found != NULL && strcmp(found, name) == 0;
+}
+
+/* The first address that the rule translates sources to. That of an xtables target follows its flags, and in
+ * revision 0 also a count. Maps are not read. */
+static bool read_target(struct nftnl_rule *rule, struct addr *out)
+{
+    struct nftnl_expr_iter *all = nftnl_expr_iter_create(rule);
+    bool translates = false;
+    *out = (struct addr){0};
+    for (struct nftnl_expr *e; all != NULL && (e = nftnl_expr_iter_next(all)) != NULL;) {
+        const uint8_t *value = NULL;
+        uint32_t len = 0, at = 0;
+        if (is_named(e, NFTNL_EXPR_NAME, "immediate") && out->family == 0) {
+            value = nftnl_expr_get(e, NFTNL_EXPR_IMM_DATA, &len);
+        } else if (is_named(e, NFTNL_EXPR_NAME, "nat")) {
+            translates = nftnl_expr_get_u32(e, NFTNL_EXPR_NAT_TYPE) == NFT_NAT_SNAT;
+        } else if (is_named(e, NFTNL_EXPR_NAME, "target") &&
+                   (is_named(e, NFTNL_EXPR_TG_NAME, "SNAT") || is_named(e, NFTNL_EXPR_TG_NAME, "NETMAP"))) {
+            translates = true;
+            value = nftnl_expr_get(e, NFTNL_EXPR_TG_INFO, &len);
+            at = nftnl_expr_get_u32(e, NFTNL_EXPR_TG_REV) == 0 ? 8 : 4;
+        }
+        if (value != NULL && (at != 0 ? len >= at + IPV4_LEN : len == IPV4_LEN))
+            *out = addr_v4(value[at], value[at + 1], value[at + 2], value[at + 3]);
+    }
+    if (all != NULL)
+        nftnl_expr_iter_destroy(all);
+    return translates && out->family != 0;
+}
+
+/* Translation into an uplink's network is for the Internet, like masquerading. */
+static bool is_uplink_address(const struct topology *topology, const struct addr *address)
+{
+    for (size_t i = 0; i < topology->address_count; i++)
+        if (topology_is_uplink(&topology->links[topology->addresses[i].link]) &&
+            prefix_has(&topology->addresses[i].network, address))
+            return true;
+    return false;
+}
+
+static bool may_translate(struct firewall *firewall, const struct translation *all, size_t count,
+                          const struct addr *to, const char *device, const struct selector *entry)
+{
+    const struct firewall_packet packet = router_packet(NULL, device, entry);
+    struct firewall_verdict verdict;
+    for (size_t i = 0; i < count; i++)
+        if (addr_equal(&all[i].to, to) &&
+            firewall_follow(firewall, all[i].rule, &packet, &verdict) != MATCH_NO)
+            return true;
+    return false;
+}
+
+static bool is_bypassed(struct firewall *firewall, const struct gm_datapath_config *config,
+                        const struct translation *all, size_t count, const struct addr *to,
+                        const struct selector *entry)
+{
+    if (entry->deny || !prefix_has(&entry->src, to) ||
+        may_translate(firewall, all, count, to, config->tun, entry))
+        return false;
+    for (size_t i = 0; i <= config->more_wan_count; i++)
+        if (may_translate(firewall, all, count, to, gm_config_wan(config, i), entry))
+            return true;
+    return false;
+}
+
+void router_look_nat(const struct router_check *check)
+{
+    struct translation all[TRANSLATION_MAX];
+    struct firewall *firewall = check->firewall;
+    const struct gm_datapath_config *config = check->config;
+    char text[ADDR_TEXT_MAX];
+    size_t found = 0;
+    if (!backend_traits(check->backend)->uses_tun)
+        return;
+    for (size_t i = 0; i < firewall->rule_count && found < TRANSLATION_MAX; i++) {
+        all[found].rule = firewall->rules[i];
+        found += read_target(all[found].rule, &all[found].to) &&
+                 !is_uplink_address(check->topology, &all[found].to);
+    }
+    for (size_t i = 0; i < found; i++)
+        for (size_t k = 0; k < check->acl_count; k++)
+            if (is_bypassed(firewall, config, all, found, &all[i].to, &check->acl[k])) {
+                router_say(check->out,
+                           "source NAT to %s does not apply to protected traffic, which leaves through %s: "
+                           "add the same rule for that interface",
+                           addr_format(&all[i].to, text), config->tun);
+                break;
+            }
+}
