@@ -24,6 +24,7 @@ static const enum health_cause problem_causes[REPORT_PROBLEM_COUNT] = {
     [REPORT_PROBLEM_REPLACED] = CAUSE_REPLACED,
     [REPORT_PROBLEM_NO_REPLIES] = CAUSE_NO_REPLIES,
     [REPORT_PROBLEM_STOPPED] = CAUSE_STOPPED,
+    [REPORT_PROBLEM_UNLISTED] = CAUSE_TRAFFIC,
 };
 
 static bool find_reported_failure(const struct member_record *member, const struct member_status *told,

@@ -7,7 +7,8 @@ bool path_expects_traffic(const struct member_status *status)
 {
     return status->datapath == REPORT_DATAPATH_WORKS &&
            (status->problem == REPORT_PROBLEM_NONE || status->problem == REPORT_PROBLEM_TRAFFIC ||
-            status->problem == REPORT_PROBLEM_NO_REPLIES || status->problem == REPORT_PROBLEM_STOPPED);
+            status->problem == REPORT_PROBLEM_NO_REPLIES || status->problem == REPORT_PROBLEM_STOPPED ||
+            status->problem == REPORT_PROBLEM_UNLISTED);
 }
 
 /* Returns NULL if the router has reported nothing about that site. */

@@ -62,6 +62,7 @@ enum report_problem {
     REPORT_PROBLEM_REPLACED,    /* It refuses this cluster, which a restore or recovery has replaced. */
     REPORT_PROBLEM_NO_REPLIES,  /* It keeps sending ESP and receives none, which may be intended. */
     REPORT_PROBLEM_STOPPED,     /* The agent is exiting, and removes its data path. */
+    REPORT_PROBLEM_UNLISTED,    /* An interface that may be a LAN is not listed, so encryption blocks it. */
     REPORT_PROBLEM_COUNT
 };
 

@@ -105,6 +105,7 @@ static void extend_status(struct draw *d, struct member_status *status)
 static void status_levels(struct levels *l, const struct member_status *status)
 {
     optional(l, 7, status->covered.protocol != ROUTING_NONE || status->lacked_seq != 0);
+    optional(l, 8, status->problem == REPORT_PROBLEM_UNLISTED);
 }
 
 static void extend_anchor(struct draw *d, struct anchor_record *anchor)
