@@ -107,3 +107,60 @@ err_t conf_edit_set(char *text, size_t size, const char *group, const char *name
     }
     return replace(text, size, find(settings, name), name, value);
 }
+
+static struct setting find_in_group(char *text, const char *group, const char *name)
+{
+    const struct setting parent = find(text, group);
+    return *parent.value == '{' ? find(parent.value + 1, name) : (struct setting){text, text, text};
+}
+
+static void insert(char *at, const char *part)
+{
+    memmove(at + strlen(part), at, strlen(at) + 1);
+    memmove(at, part, strlen(part));
+}
+
+err_t conf_edit_append(char *text, size_t size, const char *group, const char *name, const char *item)
+{
+    const struct setting s = find_in_group(text, group, name);
+    if (s.name == s.end)
+        return E_NOT_FOUND;
+    if (strlen(text) + strlen("[ ,  ]") + strlen(item) >= size)
+        return E_FULL;
+    if (!is_one_of(*s.value, "[(")) {
+        insert(skip_value(s.value), " ]");
+        insert(s.value, "[ ");
+    }
+    char *end = s.value + 1;
+    while (*skip_blanks(end) != '\0' && !is_one_of(*skip_blanks(end), "])"))
+        end = skip_token(skip_blanks(end));
+    insert(end, item);
+    insert(end, is_one_of(end[-1], "[(,") ? " " : ", ");
+    return E_OK;
+}
+
+static void erase(char *from, const char *to)
+{
+    memmove(from, to, strlen(to) + 1);
+}
+
+void conf_edit_remove(char *text, const char *group, const char *name, const char *item)
+{
+    const struct setting s = find_in_group(text, group, name);
+    if (s.name == s.end || !is_one_of(*s.value, "[("))
+        return;
+    char *before = s.value; /* The bracket or comma that precedes the item. */
+    while (before == s.value || *before == ',') {
+        char *at = skip_blanks(before + 1), *end = skip_value(at), *after = skip_blanks(end);
+        if ((size_t)(end - at) != strlen(item) || strncmp(at, item, strlen(item)) != 0) {
+            before = after;
+        } else if (*after == ',') {
+            erase(after, after + 1);
+            erase(at - (at[-1] == ' '), end);
+        } else {
+            erase(at - (at[-1] == ' '), end);
+            erase(before, before + (*before == ','));
+            return;
+        }
+    }
+}

@@ -7,6 +7,7 @@
 #include "gm-agent/cli/capture_command.h"
 #include "gm-agent/cli/close_command.h"
 #include "gm-agent/cli/enrol_command.h"
+#include "gm-agent/cli/interface_command.h"
 #include "gm-agent/cli/query_command.h"
 #include "gm-agent/show/renderers.h"
 
@@ -17,6 +18,7 @@ static const char overview[] =
     "       gm-agent COMMAND [OPTIONS]                      run a command\n"
     "\n"
     "Set up        enrol           Enrol this host with a one-time token\n"
+    "              interface       List an interface as a LAN or an uplink\n"
     "Monitor       status          Show this member's health and what it protects\n"
     "              show            Show registration, keys, ACLs, counters and logs\n"
     "Troubleshoot  explain         Diagnose this member step by step\n"
@@ -186,6 +188,16 @@ const struct command command_table[] = {
      "--protocol PROTOCOL      gdoi (default) or gikev2\n"
      "--force                  enrol again, and keep the other settings",
      .example = "enrol --server 10.1.11.2 --token - --start", .run = enrol_command},
+    {"interface lan INTERFACE",
+     "List an interface as a LAN\n"
+     "Protected traffic crosses it in cleartext. Edits the configuration file and\n"
+     "restarts a running service.",
+     .example = "interface lan eth1.20", .run = interface_lan_command},
+    {"interface wan INTERFACE",
+     "List an interface as an uplink\n"
+     "Protected traffic crosses it only encrypted. Edits the configuration file and\n"
+     "restarts a running service.",
+     .example = "interface wan eth2", .run = interface_wan_command},
     {"help", "Show an overview of the commands and options", .run = help_command},
     {0},
 };

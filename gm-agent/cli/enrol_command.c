@@ -1,62 +1,31 @@
 #include "gm-agent/cli/enrol_command.h"
 
-#include <fcntl.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/service_manager.h"
 #include "gm-agent/cli/host_check.h"
 #include "gm-agent/cli/server_check.h"
+#include "gm-agent/cli/service_unit.h"
 #include "gm-agent/config/enrol.h"
-#include "gm-agent/config/instance.h"
 #include "gm-agent/daemon/handover_file.h"
 #include "gm-agent/daemon/state_file.h"
 #include "gm-agent/daemon/status_client.h"
 #include "gm-agent/explain/summary.h"
 
-enum { UNIT_NAME_MAX = sizeof("gm-agent@") + INSTANCE_NAME_MAX, POLL_US = 200000, GRACE_S = 30 };
+enum { POLL_US = 200000, GRACE_S = 30 };
 
-/* Returns true if the command succeeds. Its errors go to the terminal. */
-static bool systemctl(const char *verb, const char *unit)
-{
-    char program[] = "systemctl", quiet[] = "--quiet", action[sizeof("restart")], name[UNIT_NAME_MAX];
-    char *const arguments[] = {program, quiet, action, name, NULL};
-    posix_spawn_file_actions_t files;
-    pid_t child = 0;
-    int status = 0;
-    snprintf(action, sizeof(action), "%s", verb);
-    snprintf(name, sizeof(name), "%s", unit);
-    fflush(stdout);
-    if (posix_spawn_file_actions_init(&files) != 0)
-        return false;
-    const bool started =
-        posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0) == 0 &&
-        posix_spawnp(&child, program, &files, NULL, arguments, environ) == 0;
-    posix_spawn_file_actions_destroy(&files);
-    return started && waitpid(child, &status, 0) == child && status == 0;
-}
-
-static bool is_read_by_unit(const struct enrol_job *job)
-{
-    char path[INSTANCE_PATH_MAX] = GM_DEFAULT_CONFIG;
-    return (job->site.instance == NULL || instance_config_path(job->site.instance, path)) &&
-           strcmp(path, job->config_path) == 0;
-}
-
-static const char *service_obstacle(const struct enrol_job *job, const char *unit)
+static const char *service_obstacle(const char *unit)
 {
     if (geteuid() != 0)
         return "--start must be run as root";
     if (service_manager_detect() != SERVICE_MANAGER_SYSTEMD)
         return "--start requires systemd; omit the option and start gm-agent yourself";
-    if (!is_read_by_unit(job))
+    if (unit[0] == '\0')
         return "the service does not read the file given with -c; omit either -c or --start";
-    if (!systemctl("cat", unit))
+    if (!service_unit_control("cat", unit))
         return "the service is not installed; install the quorate-gm-agent package, or omit --start";
     return NULL;
 }
@@ -66,7 +35,7 @@ static bool check_host(struct enrol_job *job, const char *unit)
 {
     static struct gm_config config;
     struct conf_error error = {0};
-    const char *why = job->start ? service_obstacle(job, unit) : NULL;
+    const char *why = job->start ? service_obstacle(unit) : NULL;
     if (why == NULL && !job->is_enrolled) {
         if (enrol_rehearse(&job->site, job->config_path, &config, &error) != E_OK) {
             fprintf(stderr, "gm-agent: cannot create %s: %s\nThe token has not been used.\n",
@@ -82,17 +51,6 @@ static bool check_host(struct enrol_job *job, const char *unit)
     return why == NULL;
 }
 
-/* The service manager whose service would read this configuration. The OpenRC script runs only the default
- * instance. */
-static enum service_manager responsible_manager(const struct enrol_job *job)
-{
-    const enum service_manager manager = service_manager_detect();
-    const bool has_script = job->site.instance == NULL && access("/etc/init.d/gm-agent", X_OK) == 0;
-    if (!is_read_by_unit(job) || (manager == SERVICE_MANAGER_OPENRC && !has_script))
-        return SERVICE_MANAGER_OTHER;
-    return manager;
-}
-
 /* OpenRC orders services only within a runlevel, and Debian starts the network earlier than other systems. */
 static const char *network_runlevel(void)
 {
@@ -102,7 +60,7 @@ static const char *network_runlevel(void)
 static void print_start_steps(const struct enrol_job *job, const char *unit, const struct gm_config *config)
 {
     const bool runs = status_answered(config->status_socket);
-    switch (responsible_manager(job)) {
+    switch (service_unit_manager(unit)) {
     case SERVICE_MANAGER_SYSTEMD:
         printf(runs ? "  - Restart the agent: systemctl restart %s\n"
                     : "  - Start the agent: systemctl enable --now %s\n",
@@ -211,7 +169,7 @@ static bool start(const struct enrol_job *job, const char *unit, const struct gm
     }
     if (!status_answered(config->status_socket) && !select_server(job, config))
         return false;
-    if (!systemctl("enable", unit) || !systemctl("restart", unit)) {
+    if (!service_unit_control("enable", unit) || !service_unit_control("restart", unit)) {
         fprintf(stderr, "gm-agent: cannot start the service; see journalctl -u %s\n", unit);
         return false;
     }
@@ -251,8 +209,10 @@ int enrol_command(struct invocation *in)
     const char *instance = in->instance;
     struct enrol_job job;
     char unit[UNIT_NAME_MAX];
-    snprintf(unit, sizeof(unit), "gm-agent%s%s", instance != NULL ? "@" : "",
-             instance != NULL ? instance : "");
+    service_unit_name(command_config_path(in), unit);
+    /* Without -i, the file would get the default instance's socket and devices. */
+    if (instance == nullptr && strchr(unit, '@') != nullptr)
+        unit[0] = '\0';
     const bool enrolled = enrol_job_init(&job, command_config_path(in), instance, &in->call.arguments) &&
                           check_host(&job, unit) && enrol_job_run(&job);
     enrol_job_close(&job);

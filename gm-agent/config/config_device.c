@@ -1,5 +1,6 @@
 /* config_device.c - devices: wan = "eth0" or wan = [ "eth0", "eth1" ], lan, tun. */
 #include <ctype.h>
+#include <net/if.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,6 +29,26 @@ static bool is_wan(const struct gm_datapath_config *config, const char *name, si
     return false;
 }
 
+enum gm_role gm_config_role(const struct gm_datapath_config *config, const char *name)
+{
+    for (size_t i = 0; i < config->lan_count; i++)
+        if (strcmp(config->lan[i], name) == 0)
+            return GM_ROLE_LAN;
+    return is_wan(config, name, 1 + config->more_wan_count) ? GM_ROLE_WAN : GM_ROLE_NONE;
+}
+
+const char *gm_config_check_interface(const char *name)
+{
+    char primary[IF_NAMESIZE];
+    if (if_indextoname(if_nametoindex(name), primary) == nullptr)
+        return "no such interface";
+    if (strcmp(primary, name) != 0)
+        return "an alias cannot be listed; use the interface name that \"ip -br link\" shows";
+    if (!config_device_name_ok(name) || strpbrk(name, "\"\\") != nullptr)
+        return "the interface name has unsupported characters";
+    return nullptr;
+}
+
 static err_t read_uplinks(const struct conf_node *datapath, struct gm_datapath_config *out,
                           struct conf_error *error)
 {
@@ -37,6 +58,9 @@ static err_t read_uplinks(const struct conf_node *datapath, struct gm_datapath_c
         return err;
     if (conf_count(list) == 0 || conf_count(list) > GM_WAN_MAX)
         return conf_fail(list, error, "wan: expected 1 to %d interface names", GM_WAN_MAX);
+    if (conf_count(list) > GM_XFRM_WAN_MAX && out->backend != GM_BACKEND_USER)
+        return conf_fail(list, error, "wan: more than %d uplinks require backend = \"user\"",
+                         GM_XFRM_WAN_MAX);
     for (size_t i = 0; i < conf_count(list); i++) {
         const struct conf_node *item = conf_item(list, i);
         char text[CONF_TEXT_MAX];

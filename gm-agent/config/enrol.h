@@ -9,12 +9,12 @@
 #include <ifaddrs.h>
 
 #include "base/text/command_options.h"
-#include "gm-agent/config/config.h"
+#include "gm-agent/config/config_edit.h"
 #include "proto/group/policy.h"
 #include "proto/ike/enrol.h"
 
 enum {
-    ENROL_CONFIG_MAX = 65536,
+    ENROL_CONFIG_MAX = CONFIG_TEXT_MAX,
     ENROL_PATH_MAX = 240, /* bytes with NUL */
 };
 

@@ -1,5 +1,4 @@
 #include <errno.h>
-#include <fcntl.h>
 #include <grp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,8 +6,6 @@
 #include <unistd.h>
 
 #include "base/conf/conf_edit.h"
-#include "base/conf/saved_text.h"
-#include "base/file_read.h"
 #include "base/file_save.h"
 #include "base/text/text_append.h"
 #include "gm-agent/config/directories.h"
@@ -123,20 +120,8 @@ static void set_datapath(struct editor *e, const struct enrol_site *site)
 /* Appends the saved file as UTF-8, without the header of its earlier enrolment. */
 static err_t put_saved(char out[ENROL_CONFIG_MAX], const char *path)
 {
-    uint8_t file[ENROL_CONFIG_MAX];
-    size_t len = 0, text_len = 0;
     char *text = out + strlen(out);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return E_IO;
-    err_t err = file_read(fd, file, sizeof(file), &len);
-    close(fd);
-    if (err == E_OK && strlen(out) + saved_text_room(len) >= ENROL_CONFIG_MAX)
-        err = E_FULL;
-    if (err == E_OK && saved_text((struct bytes){file, len}, (uint8_t *)text, &text_len) != NULL)
-        err = E_IO;
-    text[text_len] = '\0';
-    secret_wipe(file, len);
+    const err_t err = config_edit_read(out, path);
     const char *end = strncmp(text, HEADER, strlen(HEADER)) == 0 ? strchr(text + strlen(HEADER), '\n') : NULL;
     if (end != NULL)
         memmove(text, end + 1, strlen(end));

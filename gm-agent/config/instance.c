@@ -4,6 +4,7 @@
 #include <glob.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 bool instance_config_path(const char *name, char out[INSTANCE_PATH_MAX])
 {
@@ -16,9 +17,18 @@ bool instance_config_path(const char *name, char out[INSTANCE_PATH_MAX])
     return true;
 }
 
-/* With is_running NULL, stopped agents count too. A file that does not load cannot start an agent. */
-static bool find_user(const char *config_path, uint8_t number, bool (*is_running)(const char *status_socket),
-                      char out[INSTANCE_PATH_MAX])
+bool instance_is_same_file(const char *a, const char *b)
+{
+    struct stat first, second;
+    return strcmp(a, b) == 0 || (stat(a, &first) == 0 && stat(b, &second) == 0 &&
+                                 first.st_dev == second.st_dev && first.st_ino == second.st_ino);
+}
+
+typedef bool instance_filter(const struct gm_config *other, const void *context);
+
+/* A file that does not load cannot start an agent. */
+static bool find_other(const char *config_path, instance_filter *accepts, const void *context,
+                       char out[INSTANCE_PATH_MAX])
 {
     char pattern[INSTANCE_PATH_MAX];
     const char *slash = strrchr(config_path, '/');
@@ -31,10 +41,9 @@ static bool find_user(const char *config_path, uint8_t number, bool (*is_running
         struct gm_config other;
         struct conf_error error;
         const char *path = files.gl_pathv[i];
-        if (strcmp(path, config_path) == 0 || gm_config_load(&other, path, &error) != E_OK)
+        if (instance_is_same_file(path, config_path) || gm_config_load(&other, path, &error) != E_OK)
             continue;
-        found = other.datapath.backend != GM_BACKEND_NONE && gm_config_instance(&other.datapath) == number &&
-                (is_running == NULL || is_running(other.status_socket));
+        found = other.datapath.backend != GM_BACKEND_NONE && accepts(&other, context);
         snprintf(out, INSTANCE_PATH_MAX, "%s", path);
         gm_config_close(&other);
     }
@@ -42,11 +51,40 @@ static bool find_user(const char *config_path, uint8_t number, bool (*is_running
     return found;
 }
 
+struct number_search {
+    uint8_t number;
+    bool (*is_running)(const char *status_socket); /* If NULL, stopped agents count too. */
+};
+
+static bool has_number(const struct gm_config *other, const void *context)
+{
+    const struct number_search *search = context;
+    return gm_config_instance(&other->datapath) == search->number &&
+           (search->is_running == nullptr || search->is_running(other->status_socket));
+}
+
+struct role_search {
+    const char *name;
+    enum gm_role role;
+};
+
+static bool has_role(const struct gm_config *other, const void *context)
+{
+    const struct role_search *search = context;
+    return gm_config_role(&other->datapath, search->name) == search->role;
+}
+
+bool instance_find_interface(const char *config_path, const char *name, enum gm_role role,
+                             char out[INSTANCE_PATH_MAX])
+{
+    return find_other(config_path, has_role, &(struct role_search){name, role}, out);
+}
+
 bool instance_free_tun(const char *config_path, char out[GM_DEVICE_MAX])
 {
     char user[INSTANCE_PATH_MAX];
     for (unsigned number = 1; number < GM_INSTANCE_MAX; number++) {
-        if (!find_user(config_path, (uint8_t)number, NULL, user)) {
+        if (!find_other(config_path, has_number, &(struct number_search){.number = (uint8_t)number}, user)) {
             snprintf(out, GM_DEVICE_MAX, "gdoi%u", number);
             return true;
         }
@@ -57,6 +95,6 @@ bool instance_free_tun(const char *config_path, char out[GM_DEVICE_MAX])
 bool instance_find_conflict(const char *config_path, const struct gm_config *config,
                             bool (*is_running)(const char *status_socket), char out[INSTANCE_PATH_MAX])
 {
-    return config->datapath.backend != GM_BACKEND_NONE &&
-           find_user(config_path, gm_config_instance(&config->datapath), is_running, out);
+    const struct number_search search = {gm_config_instance(&config->datapath), is_running};
+    return config->datapath.backend != GM_BACKEND_NONE && find_other(config_path, has_number, &search, out);
 }

@@ -14,10 +14,15 @@ enum {
 
 /* Returns false unless the name consists of letters, digits, '-' and '_'. */
 bool instance_config_path(const char *name, char out[INSTANCE_PATH_MAX]);
+/* True if the paths are equal or lead to one file. */
+bool instance_is_same_file(const char *a, const char *b);
 /* The first "gdoiN" above gdoi0 that no other gm-agent*.conf next to config_path uses. False: none is free. */
 bool instance_free_tun(const char *config_path, char out[GM_DEVICE_MAX]);
 /* Finds another such file with the same instance number, whose agent is running. */
 bool instance_find_conflict(const char *config_path, const struct gm_config *config,
                             bool (*is_running)(const char *status_socket), char out[INSTANCE_PATH_MAX]);
+/* Finds another such file that lists the interface in this role. */
+bool instance_find_interface(const char *config_path, const char *name, enum gm_role role,
+                             char out[INSTANCE_PATH_MAX]);
 
 #endif

@@ -32,8 +32,8 @@ bool ios_uplinks_find(struct ios_report *report, const struct ios_statement *gro
         out->map = ios_keep(report, ios_keep(report, reference)->parent);
     }
     IOS_EACH_NAMED (use, group->config, IOS_INTERFACE_MAP, out->map != NULL ? out->map->arg[0] : "") {
-        if (out->count == GM_WAN_MAX) {
-            ios_note(report, use, IOS_ERROR, "expected at most %d uplinks", GM_WAN_MAX);
+        if (out->count == GM_XFRM_WAN_MAX) {
+            ios_note(report, use, IOS_ERROR, "expected at most %d uplinks", GM_XFRM_WAN_MAX);
             break;
         }
         add_uplink(report, use, out);

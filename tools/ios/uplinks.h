@@ -7,7 +7,7 @@
 
 struct ios_uplinks {
     const struct ios_statement *map;
-    const struct ios_statement *interfaces[GM_WAN_MAX];
+    const struct ios_statement *interfaces[GM_XFRM_WAN_MAX];
     size_t count;
 };
 

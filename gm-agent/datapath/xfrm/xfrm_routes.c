@@ -11,7 +11,7 @@ enum { LOOPBACK_INDEX = 1 };
 
 /* The firewall sees the preferred route as the output interface of all protected cleartext. Listed uplinks
  * come first. */
-enum { METRIC_UNLISTED = GM_WAN_MAX, METRIC_DUMMY, METRIC_PROBE };
+enum { METRIC_UNLISTED = XFRM_LISTED_MAX, METRIC_DUMMY, METRIC_PROBE };
 
 struct host_route {
     struct addr dst;

@@ -199,7 +199,7 @@ static void every_mistake_names_its_line(void **state)
         {"datapath", USER "fail_close = 3; };", 5, "fail_close"},
         {"datapath", "datapath = { backend = \"xfrm\"; wan = [ \"a\", \"a\" ]; lan = [ \"lan0\" ]; };", 5,
          "duplicate"},
-        {"datapath", "datapath = { backend = \"xfrm\"; wan = [ ]; lan = [ \"lan0\" ]; };", 5, "1 to 4"},
+        {"datapath", "datapath = { backend = \"xfrm\"; wan = [ ]; lan = [ \"lan0\" ]; };", 5, "1 to 64"},
         {"datapath", "datapath = { backend = \"xfrm\"; wan = [ \"a\", \"b\" ]; lan = [ \"b\" ]; };", 5,
          "not listed in wan"},
         {"datapath", USER "address = \"10.1.13.2\"; };", 5, "xfrm"},
