@@ -70,11 +70,3 @@ err_t boot_close(const struct gm_datapath_config *config, const struct datapath_
     netlink_socket_close(route);
     return err;
 }
-
-bool boot_close_is_in_force(const struct gm_datapath_config *config)
-{
-    struct guard *guard = NULL;
-    const bool in_force = guard_open(config, false, &guard) != E_OK || guard_is_inherited(guard);
-    guard_free(guard);
-    return in_force;
-}

@@ -13,7 +13,5 @@
  * open. Does nothing with fail_close = false or without a data path. Returns the errors of guard_apply. */
 err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed,
                  bool agent_answers);
-/* True if the kernel has the instance's guard, or cannot be queried. */
-bool boot_close_is_in_force(const struct gm_datapath_config *config);
 
 #endif

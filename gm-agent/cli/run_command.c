@@ -6,7 +6,6 @@
 #include "base/sandbox.h"
 #include "base/trail/log_send.h"
 #include "base/version.h"
-#include "gm-agent/cli/boot_close.h"
 #include "gm-agent/cli/closed_marker.h"
 #include "gm-agent/cli/command_table.h"
 #include "gm-agent/cli/host_check.h"
@@ -72,17 +71,13 @@ static int run(const struct gm_config *config, const char *path)
     const char *weakness = err != E_OK  ? "the agent runs without its sandbox"
                            : !is_locked ? "the agent cannot lock its memory, so keys may reach swap space"
                                         : NULL;
-    const struct gm_loop_end end = gm_loop_run(loop, weakness);
+    const bool restarts = gm_loop_run(loop, weakness) == SIGUSR2;
     gm_loop_free(loop);
-    if (!end.hands_over && config->datapath.backend != GM_BACKEND_NONE &&
-        !boot_close_is_in_force(&config->datapath))
-        closed_marker_clear(path);
     event(STOPPED, "gm-agent",
-          end.signal == SIGUSR2 ? "by SIGUSR2; kernel state is kept for the next agent"
-          : end.hands_over ? "by signal; kernel state is kept for the next agent ('gm-agent open' removes it)"
-                           : "by signal; the data path was removed");
+          restarts ? "by SIGUSR2; kernel state is kept for the next agent"
+                   : "by signal; kernel state is kept for the next agent ('gm-agent open' removes it)");
     close_log(log);
-    return end.signal == SIGUSR2 ? EXIT_HANDED_OVER : EXIT_DONE;
+    return restarts ? EXIT_HANDED_OVER : EXIT_DONE;
 }
 
 /* Two instances with one number would replace each other's rules and keys. */

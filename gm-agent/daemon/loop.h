@@ -23,19 +23,14 @@ struct gm_loop_settings {
     uint64_t previous_run_id; /* handover_file_run_id, from before this agent opened its event traces */
 };
 
-struct gm_loop_end {
-    int signal;      /* SIGTERM, SIGINT or SIGUSR2 */
-    bool hands_over; /* The data path is kept for the next agent. */
-};
-
 struct gm_loop;
 
 /* Opens the data path and the sockets. Missing interfaces and addresses are not errors: the agent waits for them.
  * Returns E_IO, E_PERMISSION or E_NO_MEMORY, and the cause in why. */
 err_t gm_loop_open(struct gm_loop **out, const struct gm_loop_settings *settings, char *why, size_t why_size);
-/* Runs until a signal stops the agent. weakness is as in struct sampler. */
-struct gm_loop_end gm_loop_run(struct gm_loop *loop, const char *weakness);
-/* Also removes the data path, unless the agent hands over or has never run. Accepts NULL. */
+/* Runs until a signal stops the agent, and returns that signal. weakness is as in struct sampler. */
+int gm_loop_run(struct gm_loop *loop, const char *weakness);
+/* Leaves the kernel state to the next agent. Accepts NULL. */
 void gm_loop_free(struct gm_loop *loop);
 
 #endif

@@ -113,14 +113,12 @@ void gm_reporter_on_unusable_offer(struct agent *agent, const char *why)
     transmit(agent, GM_NOTICE_OFFER_REPORT, &report);
 }
 
-void gm_reporter_on_stop(struct agent *agent, bool hands_over)
+void gm_reporter_on_stop(struct agent *agent)
 {
     if (!agent->reports.supported || !gm_ike_has_sa(&agent->ike) ||
         agent->config->datapath.backend == GM_BACKEND_NONE)
         return;
     struct member_report report = make_report(agent);
-    if (!hands_over)
-        report.datapath = REPORT_DATAPATH_CLOSED;
     report.problem = REPORT_PROBLEM_STOPPED;
     snprintf(report.why, sizeof(report.why), "its agent was stopped");
     transmit(agent, GM_NOTICE_LAST_REPORT, &report);

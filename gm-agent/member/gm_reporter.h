@@ -34,9 +34,9 @@ void gm_reporter_on_host_condition(struct agent *agent, const struct held_condit
 /* The server has recorded a registration that the member cannot use. Reports that under the attempt's IKE SA,
  * which is about to be closed, so no answer is awaited. */
 void gm_reporter_on_unusable_offer(struct agent *agent, const char *why);
-/* Reports the stop once, if the IKE SA can carry it. An agent that hands over cannot know whether another will
+/* Reports the stop once, if the IKE SA can carry it. The agent cannot know whether another will
  * start, so it reports that the data path still works, and the key server allows time for a restart. */
-void gm_reporter_on_stop(struct agent *agent, bool hands_over);
+void gm_reporter_on_stop(struct agent *agent);
 void gm_reporter_on_answer(struct agent *agent, struct bytes data);
 /* spi identifies the unknown TEK, or is 0. why describes for the log what was received. */
 void gm_reporter_on_unknown_key(struct agent *agent, uint32_t spi, const char *why);

@@ -10,12 +10,6 @@
 
 #include "gm-agent/datapath/datapath.h"
 
-#define FORWARDING_REVERTED                                                                                  \
-    "the IP forwarding that the agent enabled is disabled again, except IPv4 for container and VM bridges"
-#define FORWARDING_SHARED                                                                                    \
-    "another running instance needs IP forwarding, so the fail-close rules stay in place; gm-agent open "    \
-    "removes them"
-
 /* Disables forwarding globally and on every interface. E_PERMISSION, E_NOT_FOUND, E_IO. */
 err_t forwarding_disable(const char *config_path);
 /* Deletes this instance's record, and enables what was enabled before unless another instance has one too.

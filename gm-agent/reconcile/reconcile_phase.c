@@ -5,7 +5,7 @@
 static const enum reconcile_phase while_running[RECONCILE_EVENT_COUNT] = {
     [RECONCILE_ON_INHERITED_KEYS] = RECONCILE_INHERITED, [RECONCILE_ON_NO_POLICY] = RECONCILE_CLOSED,
     [RECONCILE_ON_RESUMED_KEYS] = RECONCILE_RESUMED,     [RECONCILE_ON_POLICY] = RECONCILE_ACTIVE,
-    [RECONCILE_ON_HAND_OVER] = RECONCILE_HANDING_OVER,   [RECONCILE_ON_STOP] = RECONCILE_STOPPING,
+    [RECONCILE_ON_HAND_OVER] = RECONCILE_HANDING_OVER,
 };
 
 static const struct {
@@ -17,7 +17,6 @@ static const struct {
     [RECONCILE_CLOSED] = {while_running, {[RECONCILE_RUN_PASS] = true, [RECONCILE_BACKEND_FIRST] = true}},
     [RECONCILE_ACTIVE] = {while_running, {[RECONCILE_RUN_PASS] = true}},
     [RECONCILE_HANDING_OVER] = {NULL, {[RECONCILE_FAIL_OPEN] = true}},
-    [RECONCILE_STOPPING] = {NULL, {[RECONCILE_REMOVE_STATE] = true}},
 };
 
 enum reconcile_phase reconcile_phase_next(enum reconcile_phase phase, enum reconcile_event event)

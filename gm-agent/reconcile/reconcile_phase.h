@@ -4,16 +4,15 @@
  *                    | handover                   |
  *                    +---------- policy ----------+
  *                    |                            v          hand over
- *   start ----> INHERITED ----> CLOSED <-----> ACTIVE ---+--------------> HANDING_OVER
- *                       no policy                        +--------------> STOPPING
- *                                                            stop
+ *   start ----> INHERITED ----> CLOSED <-----> ACTIVE ------------------> HANDING_OVER
+ *                       no policy
  *
  * The figure shows the usual order. Each pass, even a failed one, selects one of the first four phases,
- * and the agent can stop or hand over in any of them. A backend that opens late can still find the previous
+ * and the agent can hand over in any of them. A backend that opens late can still find the previous
  * run's keys, so INHERITED can also follow the other three.
  *
- * Only the last two phases remove kernel state when the reconciler is freed. An agent that fails to start
- * reaches neither, and therefore never opens the branch. The module performs no I/O. */
+ * Only the last phase can remove the guard when the reconciler is freed. An agent that fails to start does not
+ * reach it, and therefore never opens the branch. The module performs no I/O. */
 #ifndef GM_AGENT_RECONCILE_RECONCILE_PHASE_H
 #define GM_AGENT_RECONCILE_RECONCILE_PHASE_H
 
@@ -25,7 +24,6 @@ enum reconcile_phase {
     RECONCILE_CLOSED,    /* The member has no policy, and the branch fails closed. */
     RECONCILE_ACTIVE,    /* The member's policy applies. With fail_close = false, it may be empty. */
     RECONCILE_HANDING_OVER, /* The agent exits and leaves its kernel state and its keys to the next one. */
-    RECONCILE_STOPPING,     /* The agent exits and removes both. */
     RECONCILE_PHASE_COUNT,
 };
 
@@ -35,7 +33,6 @@ enum reconcile_event {
     RECONCILE_ON_RESUMED_KEYS,   /* It does not, and the desired state came from a handover. */
     RECONCILE_ON_POLICY,         /* None of the above applies. */
     RECONCILE_ON_HAND_OVER,
-    RECONCILE_ON_STOP,
     RECONCILE_EVENT_COUNT,
 };
 
@@ -43,7 +40,6 @@ enum reconcile_action {
     RECONCILE_RUN_PASS,
     RECONCILE_BACKEND_FIRST, /* Give the backend its policy while the guard is still closed. */
     RECONCILE_FAIL_OPEN,     /* Remove the guard if fail_close = false and the keys end with the agent. */
-    RECONCILE_REMOVE_STATE, /* Remove the backend's state, the guard and the handover, and revert IP forwarding. */
     RECONCILE_ACTION_COUNT,
 };
 

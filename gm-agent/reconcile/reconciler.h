@@ -32,9 +32,9 @@ struct reconciler;
 err_t reconciler_open(const struct gm_datapath_config *config, enum gm_history history,
                       void (*on_close)(void *context), void *context, struct reconciler **out,
                       const char **why);
-/* Enters a final phase. No pass may follow. */
-void reconciler_stop(struct reconciler *r, bool hands_over);
-/* Removes as much kernel state as the phase allows, which is none without reconciler_stop. Accepts NULL. */
+/* Enters the final phase. No pass may follow. */
+void reconciler_stop(struct reconciler *r);
+/* Leaves the branch closed, unless reconciler_stop was called and fail_close is false. Accepts NULL. */
 void reconciler_free(struct reconciler *r);
 
 /* Runs one pass. */

@@ -6,7 +6,7 @@
 # A test that needs something else says so, and why:
 #   AGENT_SETTINGS=handwritten   the file of deploy/netlab.sh and SIGTERM, for a whole script or for one call
 #   use_backend BACKEND N...     another backend
-#   open_on_sigterm N...         no close_on_exit, so that "netlab_stop gmN TERM" empties the kernel, for a clean start or a reboot
+#   netlab_stop NAME OPEN        also runs "gm-agent open --revert-forwarding", which empties the kernel for a clean start or a reboot
 #   without_path_probes N...     no routine probes, for exact counts of ESP or for the conditions that replace them
 #   forget_keys NAME             no handover from the stopped agent, as after a reboot or an older release
 
@@ -44,8 +44,17 @@ netlab_gm_conf() { # N SERVER...
     enrolled_conf "gm$1" 'name = "G1"; identity = 3333;' "${servers%, }" "address = \"10.1.$((12 + $1)).2\";"
 }
 
+stop_and_open() { # NAME
+    local pid namespace command
+    { read -r pid < "$NETLAB_DIR/$1.pid" && mapfile -d '' command < "/proc/$pid/cmdline"; } 2> /dev/null
+    namespace=$(ip netns identify "${pid:-0}" 2> /dev/null)
+    signal_netlab_stop "$1" TERM
+    [ -z "$namespace" ] || ip netns exec "$namespace" "${command[@]}" open --revert-forwarding >> "$NETLAB_DIR/$1.log" 2>&1
+}
+
 netlab_stop() { # NAME [SIGNAL]
     local signal=TERM pid program
+    [ "${2:-}" != OPEN ] || { stop_and_open "$1"; return; }
     if [ "${AGENT_SETTINGS:-}" != handwritten ] && { read -r pid < "$NETLAB_DIR/$1.pid" && read -r program < "/proc/$pid/comm"; } 2> /dev/null; then
         # Under a loader or an emulator, only the name in the lab identifies an agent.
         [[ $program != gm-agent* && ! $1 =~ ^gm[0-9]+$ ]] || signal=$AGENT_STOP_SIGNAL
@@ -60,4 +69,3 @@ edit_agents() { # SED_SCRIPT N...
 use_backend() { edit_agents "s/backend = \"[a-z]*\"/backend = \"$1\"/" "${@:2}"; }
 without_path_probes() { edit_agents 's/^datapath = {/& path_probes = "off";/' "$@"; }
 forget_keys() { rm -f "$NETLAB_DIR/$1.sock.keys"; }
-open_on_sigterm() { edit_agents 's/ close_on_exit = true;//' "$@"; }

@@ -131,7 +131,6 @@ netlab_psk > /dev/null
 NETLAB_QUICK=1 netlab_ksd_conf 1
 netlab_gm_conf 1 ks1.example.net # a name, so that the resolver runs inside the sandbox too
 netlab_gm_conf 2 10.1.11.2
-open_on_sigterm 1 # The sandbox must also allow the removal of the kernel state.
 e2e_start_ksd
 require "the key server is ready" e2e_ready
 netlab_start_gm 2

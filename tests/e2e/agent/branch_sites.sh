@@ -59,12 +59,12 @@ check "and never in cleartext" [ "$(netlab_count "$NETLAB_DIR/wan.pcap" 'udp por
 
 router ip address add "$net.1.3/24" dev wan0
 write_agent_conf other 0 "address = \"$net.1.3\";" 'backend = "user"; wan = "wan0"; lan = [ "lan1" ]; tun = "gdoi1";'
-sed -i 's/ close_on_exit = true;//' "$NETLAB_DIR/other.conf" # SIGTERM retires this instance.
 netlab_start other router "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/other.conf"
 check "a LAN that a second instance lists belongs to that instance's group" must_flow "${second4/203/200}" "$host4"
 stop_now router KILL
 check "also while the first instance is down" must_flow "${second4/203/200}"
 stop_now other TERM
+router "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/other.conf" open > /dev/null
 check "the first instance restarts" register
 check "and takes over the LAN" must_flow "$second4"
 check "nothing leaked" check_wire

@@ -121,11 +121,8 @@ check "a removal also ends the keys of a renumbered group" \
     removed 10.1.14.2 '.access_ended and [.evictions[].state] == ["done"]'
 check "and the log gives the cause" e2e_log_at_least ksd1 'KS_GROUP_RESET.*lost access.*deleted or renumbered' 1
 netlab_stop gm1
-sed -i 's/close_on_exit = true; //' "$conf"
-netlab_start gm1 gm1 "$NETLAB_BIN/gm-agent" -c "$conf"
-check "the agent starts without close_on_exit" netlab_wait 10 agent_says . show crypto gdoi
-netlab_stop gm1 TERM
-check "an agent that is terminated disables the forwarding that it enabled" \
+agent_says . open --revert-forwarding > /dev/null
+check "open --revert-forwarding disables the forwarding that the agent enabled" \
     [ "$(netlab_in gm1 sysctl -n net.ipv4.conf.lan0.forwarding)" = 0 ]
 agent_says 'forwarding is disabled' open | sed 's/.*run: //' | netlab_in gm1 sh > /dev/null
 check "the commands that open prints restore forwarding" netlab_wait 5 netlab_in h1 ping -q -c 1 -W 1 10.1.11.2
@@ -185,11 +182,10 @@ netlab_in gm2 ip address add 10.2.0.1/32 dev wan0
 first_token=$(grep -om 1 'qe1[0-9a-f.]*' commands.csv)
 check "a token from before the interruption works" \
     netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$PWD/imported.conf" enrol --server 10.1.11.2 --token "$first_token"
-check "a new branch exempts its routing sessions" grep -q 'exempt_routing = true' imported.conf
-sed -i 's/exempt_routing = true; //' imported.conf
+sed -i 's/ exempt_routing = true;//; s/^datapath = {/& exempt_routing = false;/' imported.conf
 netlab_in gm2 ip address add 10.2.0.2/32 dev wan0
-check "a branch without that setting enrols again" netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$PWD/imported.conf" \
+check "a branch that encrypts its routing sessions enrols again" netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$PWD/imported.conf" \
     enrol --server 10.1.11.2 --token "$(grep -o 'qe1[0-9a-f.]*' commands.csv | sed -n 2p)" --force
-check "and does not gain it, because its peers may encrypt the session" output_lacks exempt_routing cat imported.conf
+check "and keeps that setting" grep -q 'exempt_routing = false' imported.conf
 cd "$root" || exit 1
 e2e_end

@@ -49,7 +49,9 @@ mended() { # FIREWALL
 }
 
 NETLAB_QUICK=1 # a rekey soon after another
-AGENT_SETTINGS=handwritten e2e_start 7200 86400 # One fault is disabled forwarding, which an enrolled agent would repair.
+eval "default_$(declare -f netlab_gm_conf)" # One fault is disabled forwarding, which the agent would repair.
+netlab_gm_conf() { default_netlab_gm_conf "$@" && edit_agents 's/^datapath = {/& enable_forwarding = false;/' "$1"; }
+e2e_start 7200 86400
 check "without a firewall hosts answer each other" netlab_wait 10 ping_h2
 check "and gm-agent -t has nothing to say" says_nothing
 netlab_in h2 ip address add 192.168.14.200/24 dev eth0

@@ -90,7 +90,6 @@ netlab_in h1 ping -q -c 3 -i 0.05 -W 1 192.168.14.10 > /dev/null
 netlab_stop wan2 INT
 check "indeed nothing does" [ "$(netlab_count "$NETLAB_DIR/wan2.pcap" 'net 192.168.0.0/16 and not (esp and src 192.168.14.1)')" = 0 ]
 netlab_gm_conf 1 10.1.11.99 10.1.11.2 # the first one does not exist
-open_on_sigterm 1
 sed -i '$ a request_timeout_s = 2;' "$NETLAB_DIR/gm1.conf"
 netlab_start gm1 gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf"
 check "the next server of the list is taken" netlab_wait 20 netlab_registered 1
@@ -128,11 +127,11 @@ read_only() {
     netlab_start gm1 gm1 sh -c 'mount --bind /proc/sys /proc/sys && mount -o remount,bind,ro /proc/sys && exec "$@"' sh \
         "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf"
 }
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 netlab_in gm1 sysctl -qw net.ipv6.conf.lan0.disable_ipv6=0
 read_only
 check "IPv6 on the LAN that the TUN cannot have: it does not start" netlab_wait 10 has_line gm1 'uses IPv6, but it cannot be enabled on the TUN'
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 netlab_in gm1 sysctl -qw net.ipv6.conf.lan0.disable_ipv6=1
 read_only
 check "IPv6 off everywhere: it registers" netlab_wait 20 netlab_registered 1
@@ -140,7 +139,7 @@ check "and says that only IPv4 is protected" has_line gm1 'only IPv4 is protecte
 check "hosts answer each other by IPv4" netlab_in h1 ping -q -c 5 -i 0.05 -W 3 192.168.14.10
 
 # The end.
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "it says how it ended" has_line gm1 'STOPPED: gm-agent stopped'
 check "no rule is left" [ "$(rules)" = 0 ]
 check "no device is left" bash -c "! ip -n $NETLAB-gm1 link show gdoi0 2> /dev/null | grep -q gdoi0"

@@ -54,10 +54,6 @@ check "a file that others could read is ignored" has_no_keys
 prepare
 agent open > /dev/null
 check "open removes the file" [ ! -e "$keys" ]
-open_on_sigterm 1
-start
-netlab_stop gm1 TERM
-check "so does a stop that opens the branch" [ ! -e "$keys" ]
 
 disk=$(mktemp -d -p /var/tmp)
 if [ "$(stat -f -c %T "$disk")" = tmpfs ]; then

@@ -46,7 +46,6 @@ sed -i 's|^ *policy = .*|        policy = ( { src = "2001:db8::/32"; dst = "2001
     "$NETLAB_DIR/ksd1.conf"
 netlab_gm_conf 1 10.1.11.2
 netlab_gm_conf 2 10.1.11.2
-open_on_sigterm 2
 e2e_start_ksd
 check "the key server is ready" e2e_ready
 netlab_capture wan wan gm1
@@ -89,7 +88,7 @@ netlab_in wan ping -6 -q -c 2 -i 0.1 -W 1 -I 2001:db8:99::1 "$(site 1)::10" > /d
 check "clear packets from outside do not get in" netlab_wait 5 counted 1 not_ipsec $((before + 1))
 check "a packet is followed" grep -q 'Verdict: protected' <<< "$(show 1 trace lan icmp6 "$(site 1)::10" "$(site 2)::10")"
 
-netlab_stop gm2 TERM
+netlab_stop gm2 OPEN
 # Back end xfrm rejects 16-bit sender IDs: without it h2 talks in clear, with it nothing of h2 leaves.
 from_h2() { netlab_count "$NETLAB_DIR/$1.pcap" "ip6 and src $(site 2)::10"; }
 seen_from_h2() { netlab_in h2 ping -6 -q -c 1 -W 1 "$(site 1)::10" > /dev/null; [ "$(from_h2 "$1")" != 0 ]; }
@@ -117,6 +116,6 @@ netlab_in gm2 ip address add fd99::2/64 dev wan0 nodad
 check "the member's own IPv6 works outside the last ACL" netlab_wait 5 netlab_in gm2 ping -6 -q -c 1 -W 1 -I fd99::2 fd99::1
 check "also on the LAN" netlab_in gm2 ping -6 -q -c 1 -W 3 "$(site 2)::10"
 netlab_stop shut INT
-netlab_stop gm2x TERM
+netlab_stop gm2x OPEN
 check "at its end it opens the door" bash -c "! ip netns exec '$(netlab_ns gm2)' nft list ruleset | grep -q quorate"
 e2e_end

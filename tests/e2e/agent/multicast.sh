@@ -36,7 +36,6 @@ netlab_psk > /dev/null
 netlab_ksd_conf 1 aes256-sha256 7200 86400
 sed -i 's|policy = (|policy = ( { src = "192.168.0.0/16"; dst = "239.0.0.0/8"; },|' "$NETLAB_DIR/ksd1.conf"
 netlab_gm_conf 1 10.1.11.2
-open_on_sigterm 1
 ip -n "$(netlab_ns h1)" route replace 239.0.0.0/8 dev eth0
 check "site 1 routes multicast past the TUN" route gm1 lan0 wan0
 take
@@ -76,6 +75,6 @@ take
 check "a killed member leaves its rules" clear_is 0
 netlab_start gm1 gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf"
 check "it comes back" netlab_wait 30 netlab_registered 1
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "and takes them away at its end" bash -c "! ip netns exec '$(netlab_ns gm1)' nft list ruleset | grep -q quorate"
 e2e_end

@@ -77,7 +77,7 @@ check "the tunnel" reports 'tunnel vx0 \(udp host 10.1.13.2 host 10.1.11.2 port 
 check "and the name server" reports 'name resolution for the key servers \(udp host 10.1.13.2 host 10.1.13.1 port = 53\)'
 for exempt in 'port = 22 ' 'port = 2223' 'BGP session' 'BFD session'; do check "it omits '$exempt'" omits "$exempt"; done
 
-edit_agents 's/ exempt_routing = true;//' 1
+edit_agents 's/ exempt_routing = true;//; s/^datapath = {/& exempt_routing = false;/' 1
 echo 'nameserver 127.0.0.1' > "$dir/resolv.conf"
 require "it enrols again, without exempt_routing and with a local resolver" enrol
 check "it names the BGP session" reports 'BGP session \(tcp host 10.1.13.2 host 10.1.13.1\)'

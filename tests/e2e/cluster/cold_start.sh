@@ -46,7 +46,6 @@ for site in 2:10.1.99.2 4:10.9.0.4; do
     netlab_in "gm${site%:*}" ip address add "${site#*:}/32" dev lo
     netlab_in wan ip route add "${site#*:}" via "10.1.$((12 + ${site%:*})).2"
 done
-open_on_sigterm 1 2 3
 # At its first start, a member cuts off the server behind it, so it needs one at another site.
 sed -i 's/10.1.14.2/10.1.99.2/; s/ks2.test/ks1.test/' "$dir/gm2.conf"
 ssh='protocol = "tcp"; src = "0.0.0.0/0"; dst = "0.0.0.0/0"'
@@ -81,8 +80,8 @@ check "the name of a running instance is refused" prints 'conflicts with .*gm-ag
     netlab_in gm4 "$NETLAB_BIN/gm-agent" -c "$dir/gm-agent-red.conf" -i red -t
 check "the dynamic address has not changed" fails grep GM_ADDRESS "$dir/gm1.log"
 
-# The power fails. SIGTERM leaves a router's kernel as empty as a reboot does.
-for n in 1 2 3; do netlab_stop ksd$n KILL; netlab_stop gm$n TERM; done
+# The power fails. "gm-agent open" leaves a router's kernel as empty as a reboot does.
+for n in 1 2 3; do netlab_stop ksd$n KILL; netlab_stop gm$n OPEN; done
 check "the routers boot closed" each agent close
 check "protected traffic is blocked" fails pings 1 4
 check "a deny entry of the last ACL passes" reaches h1 192.168.16.10 179
@@ -108,7 +107,7 @@ check "and replaced" netlab_wait 30 stored 3
 
 # The survivor is behind a member, and an old server returns at a site without one.
 for n in 1 2 3; do netlab_stop ksd$n; done
-netlab_stop gm3 TERM
+netlab_stop gm3 OPEN
 require "ks1 is recovered" netlab_in ks1 "$NETLAB_BIN/ksd" -c "$dir/named1.conf" --recover --yes
 start_server 1
 netlab_stop gm1 USR2

@@ -120,12 +120,12 @@ booted ip link del inet0
 require "the branch reboots" reboot_branch
 check "traffic passes again" netlab_wait 30 pings
 
-booted sh -c 'sed -i "s/enable_forwarding = true/enable_forwarding = false/" /etc/quorate/gm-agent.conf
+booted sh -c 'sed -i "s/^datapath = {/& enable_forwarding = false;/" /etc/quorate/gm-agent.conf
     systemctl stop gm-agent; sysctl -qw net.ipv4.ip_forward=0'
 check "without forwarding, the command fails" ends_with 1 'FAILS .*ip_forward is 0' "$line"
 check "without claiming success" output_lacks 'healthy|no check failed' cat "$work/output"
 check "and the key server reports it" e2e_within 5 server_says 'ip_forward is 0'
-booted sh -c 'sed -i "s/enable_forwarding = false/enable_forwarding = true/" /etc/quorate/gm-agent.conf; systemctl restart gm-agent'
+booted sh -c 'sed -i "s/ enable_forwarding = false;//" /etc/quorate/gm-agent.conf; systemctl restart gm-agent'
 check "the setting corrects it" netlab_wait 30 pings
 
 booted sysctl -qw net.ipv4.ip_forward=1 # As Docker does.

@@ -116,7 +116,9 @@ check "and still no cleartext passes" leaks 0
 sed -i '$d' "$tree/etc/nftables.conf"
 
 booted systemd-run -q --unit manual --service-type notify gm-agent
-require "an agent without close_on_exit is stopped with SIGTERM" booted systemctl stop manual
+require "an agent is stopped with SIGTERM" booted systemctl stop manual
+check "no cleartext passes" leaks 0
+require "the branch is opened" booted gm-agent open
 check "the router stays open" leaves_guards restart ''
 configure gm-agent 0 'fail_close = false;'
 require "an agent with fail_close = false starts and stops" booted sh -c 'systemctl start gm-agent && systemctl stop gm-agent'

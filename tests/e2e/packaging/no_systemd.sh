@@ -59,10 +59,10 @@ done
 require "the agent stops" stop_with TERM
 mv "$host/var/lib/quorate-gm/gm-agent.conf.state" "$host/run/quorate/gm-agent.sock.state"
 rm -r "$host/var/lib/quorate-gm"
-sed -i 's/close_on_exit = true; //' "$host/etc/quorate/gm-agent.conf"
+sed -i 's/^datapath = {/& close_on_exit = false; transit = "off";/' "$host/etc/quorate/gm-agent.conf"
 require "it starts with the files of an older release" start
 check "and keeps using their state file" test ! -e "$host/var/lib/quorate-gm"
 check "no cleartext so far" is_closed
 require "SIGTERM ends it" stop_with TERM
-check "without close_on_exit, SIGTERM still opens the branch" test "$(leaked)" -gt 0
+check "the deleted setting lets no cleartext pass" is_closed
 finish

@@ -541,11 +541,11 @@ case_slow_passes() {
     done
 }
 
-leaves_no_table() { netlab_stop "gm$1" TERM && netlab_in "gm$1" nft list tables > "$lab/tables" && ! grep quorate_ "$lab/tables"; }
+leaves_no_table() { netlab_stop "gm$1" OPEN && netlab_in "gm$1" nft list tables > "$lab/tables" && ! grep quorate_ "$lab/tables"; }
 case_stop() {
     local site
     need_replay on
-    for site in 1 2 3; do check "site $site leaves no nftables table after SIGTERM" leaves_no_table $site; done
+    for site in 1 2 3; do check "site $site leaves no nftables table after gm-agent open" leaves_no_table $site; done
 }
 
 modprobe -qa aesni_intel sha256-ssse3
@@ -567,7 +567,6 @@ for site in 1 2 3 4; do
 done
 use_backend xfrm 2
 use_backend user 3 4
-open_on_sigterm 1 2 3
 echo "state_file = \"$lab/gm2.state\";" >> "$lab/gm2.conf"
 echo 'state_file = "";' >> "$lab/gm1.conf"
 sed -i 's/"user";/& replay_window = 1024;/' "$lab/gm4.conf"

@@ -12,7 +12,6 @@ gcm_group
 acl '{ action = "deny"; src = "::/0"; dst = "::/0"; protocol = "udp"; dst_port = 5300; },' \
     '{ src = "::/0"; dst = "::/0"; }, { src = "0.0.0.0/0"; dst = "0.0.0.0/0"; }'
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
-open_on_sigterm 1
 use_backend user 2
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 at wan 'addr add fe80::1/64 dev gm1b nodad'
@@ -82,6 +81,6 @@ done
 netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
 check "no internal address was on the WAN" [ "$(netlab_count "$NETLAB_DIR/wire.pcap" 'net 100.127.0.0/16 or net 100::/64')" = 0 ]
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "stopping leaves nothing" [ -z "$(at gm1 'xfrm state'; at gm1 'xfrm policy'; at gm1 'route show table all proto 84'; netlab_in gm1 nft list ruleset)" ]
 suite_end

@@ -25,7 +25,6 @@ netlab_up 3 1
 netlab_psk > /dev/null
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
 use_backend user 2 3
-open_on_sigterm 1 2 3
 sed -i 's/backend = "user";/& engine = "openssl";/' "$NETLAB_DIR/gm3.conf"
 for transform in "${transforms[@]}"; do
     ksd_conf "$transform"
@@ -39,7 +38,8 @@ for transform in "${transforms[@]}"; do
         for size in 57 1300; do check "$transform: so do batches with $size bytes of payload" burst_is_answered $site $size; done
     done
     check "the queues take no huge pages" grep 'AnonHugePages: *0 kB' "/proc/$(cat "$NETLAB_DIR/gm3.pid")/smaps_rollup"
-    for name in gm1 gm2 gm3 ksd1; do netlab_stop $name TERM; done
+    for name in gm1 gm2 gm3; do netlab_stop $name OPEN; done
+    netlab_stop ksd1
     rm -rf "$NETLAB_DIR"/gm?.log "$NETLAB_DIR/ks1.data"
 done
 suite_end

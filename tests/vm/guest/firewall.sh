@@ -15,7 +15,7 @@ done
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/; s/address = "10.1.13.2"; //' "$NETLAB_DIR/gm1.conf"
 echo "report_interval_s = 5;" >> "$NETLAB_DIR/gm1.conf"
-edit_agents 's/ enable_forwarding = true;//' 1 # One fault is disabled forwarding, which the agent would repair.
+edit_agents 's/ enable_forwarding = true;//; s/^datapath = {/& enable_forwarding = false;/' 1 # One fault is disabled forwarding, which the agent would repair.
 start_all 1 2
 gm1() { netlab_in gm1 "$@"; }
 page() { awk -v head="## $1" '$0 == head { on = 1; next } /^## / { on = 0 } on && /^```/ { fence++; next } on && fence == 1' /suite/firewall.md; }

@@ -12,7 +12,6 @@ gcm_conf() { # SID_BITS ACTIVATION DEACTIVATION
 }
 gcm_conf 8 1 2
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
-open_on_sigterm 1 2 3
 use_backend xfrm 1 2 # With ESP offload, "auto" would change to the user backend.
 use_backend user 3
 sed -i 's/address = "10.1.13.2"; //' "$NETLAB_DIR/gm1.conf"
@@ -75,7 +74,7 @@ lease 10.1.13.77 10.1.13.2
 check "and back at the first one" netlab_wait 20 pings 2 1
 
 if [ "$QUORATE_LONG" = 1 ]; then
-    for i in 1 2 3; do netlab_stop gm$i TERM; done
+    for i in 1 2 3; do netlab_stop gm$i OPEN; done
     netlab_stop ksd1
     rm -r "$NETLAB_DIR/ks1.data"
     # A draw of 12 bits takes 4,096 tries in the mean, but anything in a single case: 6 s were seen here, behind the end of the old key.
@@ -90,7 +89,7 @@ if [ "$QUORATE_LONG" = 1 ]; then
     check "12 bits: pings end" netlab_wait 60 ping_ended roll12b
     check "12 bits: no packet lost" ping_lost_none roll12b
 fi
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "an end in order leaves nothing" bash -c "[ -z \"\$(ip netns exec q-gm1 bash -c 'ip xfrm state; ip xfrm policy; nft list ruleset; ip route show 100.127.0.0/16; ip -o link show gdoi0p 2>/dev/null')\" ]"
 
 # With that module loaded, an SA gives the parts of a long packet from a virtual network card numbers that come again, and nonces with them.
@@ -98,7 +97,7 @@ modprobe esp4_offload
 start_gm 1
 check "with ESP offload nothing is sent, and why is said" netlab_wait 60 log_at_least gm1 'esp4_offload is loaded' 1
 check "no SA sends" [ "$(netlab_in gm1 ip xfrm state | grep -c 'dst 100.127.0.[13]')" = 0 ]
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 modprobe -r esp4_offload
 start_gm 1
 check "without the module they talk again" netlab_wait 60 pings 1 2

@@ -35,7 +35,6 @@ table ip firewall {
 NFT
     netlab_in gm$i sysctl -qw net.netfilter.nf_conntrack_tcp_loose=0 # A connection that loses its entry breaks.
 done
-open_on_sigterm 1
 use_backend user 2
 gm1() { netlab_in gm1 "$@"; }
 netlab_start echo h2 nc -l -p 7000 -e cat
@@ -84,7 +83,7 @@ gm1 nft list ruleset > /tmp/saved
 check "the ruleset can be saved and loaded" gm1 nft -c -f /tmp/saved
 
 # Closing the branch also stops connections that the ACL does not mention.
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 sed -i 's/ fail_close = false;//' "$NETLAB_DIR/gm1.conf"
 check "the unprotected connection runs without an agent" continues unprotected
 check "gm-agent close" gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" close

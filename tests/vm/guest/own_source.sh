@@ -22,7 +22,6 @@ acl '{ src = "172.16.0.0/12"; dst = "192.168.0.0/16"; }, { src = "192.168.0.0/16
 acl '{ src = "fd00:1::/64"; dst = "fd00:2::/64"; }, { src = "fd00:2::/64"; dst = "fd00:1::/64"; }'
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
 edit_agents 's|^datapath = {|& deny = ( { src = "fd00:1::/64"; dst = "::/0"; protocol = "udp"; dst_port = 515; } );|' 1
-open_on_sigterm 1
 
 netlab_namespace container
 netlab_link gm1 docker0 172.17.0.1/16 container eth0 172.17.0.2/16
@@ -88,6 +87,6 @@ done
 netlab_wait 10 sent 2 'esp and src fd00:1::1' send fd00:2::10 # The agent has seen the address return.
 check "the LAN's address still works" sent 2 'esp and src fd00:1::1' reach gm1 -I fd00:1::1 fd00:2::10
 check "the agent has IPv6 rules" netlab_wait 10 not no_rules6
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "and removes them when it exits" no_rules6
 suite_end

@@ -10,7 +10,6 @@ sed -i 's|policy = (|policy = ( { src = "10.1.0.0/16"; dst = "10.1.0.0/16"; },|'
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
 done
-open_on_sigterm 1 2
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/' "$NETLAB_DIR/gm1.conf" # a second uplink, of which more below
 table="ip quorate_gdoi0"
@@ -26,7 +25,7 @@ sed -i.closed 's|^datapath = {|& fail_close = false;|' "$NETLAB_DIR/gm1.conf"
 start_gm 1
 check "site 1's agent runs, fail-open, and there is no key server" netlab_wait 10 answers 1
 check "trap: before keys packets leave in clear" [ "$(seen wan gm1 "$to_site2" try_ping)" -gt 0 ]
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 mv "$NETLAB_DIR/gm1.conf.closed" "$NETLAB_DIR/gm1.conf"
 start_gm 1
 check "site 1's agent runs, fail-closed" netlab_wait 10 gm1 nft list table $table

@@ -158,10 +158,10 @@ check "the agent restarts with the manual's deny entries" restart_agent 1
 check "they restore the session" netlab_wait 90 log_at_least reflector 'bgp1: State changed to up' 2
 for name in multihop reflector bird1 bird2 provider; do netlab_stop $name; done
 
-# Branches that were enrolled before 0.7.0 have no exempt_routing. Static routes lead to the key server.
+# These branches encrypt their routing sessions. Static routes lead to the key server.
 at gm1 'link add wan1 up type veth peer name wan1 netns q-gm2; addr add 10.2.0.1/24 dev wan1'
 at gm2 'addr add 10.2.0.2/24 dev wan1; link set wan1 up'
-edit_agents 's/ exempt_routing = true;//; s/wan = "wan0"/wan = [ "wan0", "wan1" ]/' 1 2
+edit_agents 's/ exempt_routing = true;//; s/^datapath = {/& exempt_routing = false;/; s/wan = "wan0"/wan = [ "wan0", "wan1" ]/' 1 2
 for i in 1 2; do
     at "gm$i" "route replace default via 10.1.$((12 + i)).1"
     netlab_stop "gm$i" USR2

@@ -25,10 +25,9 @@ netlab_psk > /dev/null
 ksd_conf aes256-sha256
 for i in 1 2; do netlab_gm_conf $i 10.1.11.2; done
 use_backend user 1 2
-open_on_sigterm 1
 start_all 1 2
 for backend in user xfrm; do
-    check "a clean start with $backend" restart_with $backend TERM
+    check "a clean start with $backend" restart_with $backend OPEN
     check "passes traffic" netlab_wait 10 pings 1 2
     kernel_state > "$NETLAB_DIR/$backend.clean"
 done

@@ -12,7 +12,6 @@ for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
     sed -i "s|^datapath = {|& deny = ( { $both dst_port = 5202; }, { $both src_port = 5202; } );|" "$NETLAB_DIR/gm$i.conf"
 done
-open_on_sigterm 1
 start_all 1 2
 check "ping 1 to 2" pings 1 2
 table="ip quorate_gdoi0"
@@ -126,6 +125,6 @@ check "the excepted port is seen in clear" [ "$(netlab_count "$NETLAB_DIR/deny.p
 check "nothing else of the hosts is" [ "$(netlab_count "$NETLAB_DIR/deny.pcap" 'net 192.168.0.0/16 and not tcp port 5202 and not ip proto 50')" = 0 ]
 
 # 9. an end in order leaves nothing
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "no SA, policy, table or route is left" bash -c "[ -z \"\$(ip netns exec q-gm1 bash -c 'ip xfrm state; ip xfrm policy; nft list ruleset; ip route show 100.127.0.1')\" ]"
 suite_end

@@ -10,7 +10,6 @@ gcm_group
 # shellcheck disable=SC2154 # lib.sh sets it.
 acl "$permit6"
 for i in 1 2; do netlab_gm_conf "$i" 10.1.11.2; done
-open_on_sigterm 1 2
 gm1() { netlab_in gm1 "$@"; }
 internet=203.0.113.1
 netlab_link wan inet 198.51.100.1/24 gm1 inet0 198.51.100.2/24
@@ -125,7 +124,7 @@ route_by 10.1.13
 netlab_stop wire
 check "no cleartext left site 1" \
     [ "$(netlab_count "$NETLAB_DIR/wire.pcap" '(icmp or (icmp6 and ip6[40] >= 128)) and (dst net 192.168.14.0/24 or dst net fd00:2::/64)')" = 0 ]
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "stopping leaves nothing" [ -z "$(at gm1 'route show table all proto 84; neigh show nud permanent; xfrm policy')" ]
 
 restart_group() {
@@ -148,7 +147,7 @@ check "and protected ones" reach h1 -s 3000 "$(host 2)"
 cp "$NETLAB_DIR/gm1.conf" /tmp/gm1.conf
 sed -i -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
 restart_group
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 at gm1 'link del wan0; addr add 10.1.13.2/32 dev lo; link add docker0 up type bridge; addr add 172.17.0.1/16 dev docker0'
 route_by 198.51.100
 gm1 nft insert rule ip nat post ip saddr 10.1.13.2 accept
@@ -164,7 +163,7 @@ check "and the router still sends nothing to other sites" is_silent
 at gm1 'addr add 192.168.13.1/24 dev lan0'
 at wan 'route add 10.1.13.2/32 via 198.51.100.2'
 check "after registration, the unlisted uplink carries protected traffic" netlab_wait 90 reach h1 "$(host 2)"
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "stopping disables forwarding, except for containers" \
     [ "$(gm1 sysctl -n net.ipv4.conf.{all,lan0,dmz0,docker0,inet0}.forwarding | xargs)" = '0 0 0 1 1' ]
 cp /tmp/gm1.conf "$NETLAB_DIR/gm1.conf"
@@ -198,7 +197,7 @@ netlab_stop ksd1
 check "unregistered with inherited keys: SSH is exempt on the WAN" restart_unregistered
 check "DNS is exempt" netlab_wait 5 sends 'udp and src 198.51.100.2' 53
 check "other traffic is encrypted" sends esp 514
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "unregistered without keys: SSH is exempt on the WAN" restart_unregistered
 check "the stored ACL is installed" netlab_wait 10 served gdoi0
 check "DNS is exempt" netlab_wait 5 sends 'udp and src 198.51.100.2' 53

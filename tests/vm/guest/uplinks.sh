@@ -7,7 +7,6 @@ netlab_psk > /dev/null
 ksd_conf aes256-sha256 60 300
 for i in 1 2 3; do netlab_gm_conf $i 10.1.11.2; done
 use_backend user 2
-open_on_sigterm 3
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/' "$NETLAB_DIR/gm1.conf"
 in3() { ip -n "$(netlab_ns gm3)" "$@"; }
@@ -86,7 +85,7 @@ clear_at_h3() { netlab_in h3 ping -q -c 1 -W 1 10.1.15.1; }
 check "what the policy does not name passes in clear" clear_at_h3
 closed() { not clear_at_h3; }
 netlab_stop ksd1
-netlab_stop gm3 TERM
+netlab_stop gm3 OPEN
 start_gm 3
 check "without a key server the VRF is closed" netlab_wait 10 closed
 check "and nothing passes, in clear neither" not clear_at_h3

@@ -29,7 +29,6 @@ use_backend user 3
 sed -i 's/^local = {/& vrf = "red";/' "$NETLAB_DIR/gm1.conf"
 sed -i 's/^local = {/& vrf = "blue";/; s/an0/an1/g; s/^datapath = {/& tun = "gdoi1";/' "$NETLAB_DIR/gm4.conf"
 sed -i 's/G1/G2/; s/3333/4444/' "$NETLAB_DIR"/gm[34].conf
-open_on_sigterm 1
 netlab_in gm1 sysctl -qw net.ipv4.ip_forward=0
 forwards() { [ "$(netlab_in gm1 sysctl -n "net.ipv4.conf.$1.forwarding")" = 1 ]; }
 netlab_capture wire wan any -Q in
@@ -60,7 +59,7 @@ check "the rules that -t suggests do" both h1 2
 for i in 1 4; do check "and -t reports no conflict with them for agent $i" not grep '^this router' <(netlab_in gm1 gm-agent -c "$NETLAB_DIR/gm$i.conf" -t); done
 netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
-netlab_stop gm1 TERM
+netlab_stop gm1 OPEN
 check "blue continues when red stops" both hb 3
 check "and red stays closed" grep "another running instance" "$NETLAB_DIR/gm1.log"
 suite_end

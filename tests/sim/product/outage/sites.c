@@ -68,7 +68,7 @@ void sites_restart_agent(struct trial_site *site)
     }
     sim_trace(t->sim, "member %u: its agent %s", site->index, orderly ? "restarts" : "crashes");
     if (orderly)
-        host_step(host, (struct agent_event){.kind = AGENT_EVENT_STOP, .hands_over = true});
+        host_step(host, (struct agent_event){.kind = AGENT_EVENT_STOP});
     if (t->sim->plant != PLANT_NO_HANDOVER)
         handover_encode(&w, &host->agent, host_mono_ms(host));
     EXPECT(t, "handover", writer_end(&w) == E_OK, "member %u cannot write it", site->index);

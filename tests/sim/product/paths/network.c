@@ -201,7 +201,7 @@ void network_restart_agent(struct edge_router *router, uint64_t down_ms)
     sim_trace(n->sim, "router %s: its agent %s for %u ms%s", router->identity, orderly ? "stops" : "crashes",
               (unsigned)down_ms, reboots ? " and loses its keys" : "");
     if (orderly)
-        host_step(host, (struct agent_event){.kind = AGENT_EVENT_STOP, .hands_over = !reboots});
+        host_step(host, (struct agent_event){.kind = AGENT_EVENT_STOP});
     if (!reboots)
         handover_encode(&w, &host->agent, host_mono_ms(host));
     EXPECT(n, "handover", writer_end(&w) == E_OK, "%s cannot write it", router->identity);

@@ -62,16 +62,13 @@ static void a_new_condition_is_reported_even_after_the_ike_sa_has_expired(void *
 static void every_stop_is_reported_with_the_state_of_the_data_path(void **state)
 {
     (void)state;
-    for (unsigned hands_over = 0; hands_over <= 1; hands_over++) {
-        struct world *w = world_registered(1);
-        world_run(w, 20000);
-        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_STOP, .hands_over = hands_over});
-        world_run(w, 1000);
-        assert_int_equal(w->ks[0].report.problem, REPORT_PROBLEM_STOPPED);
-        assert_int_equal(w->ks[0].report.datapath,
-                         hands_over ? REPORT_DATAPATH_WORKS : REPORT_DATAPATH_CLOSED);
-        world_close(w);
-    }
+    struct world *w = world_registered(1);
+    world_run(w, 20000);
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_STOP});
+    world_run(w, 1000);
+    assert_int_equal(w->ks[0].report.problem, REPORT_PROBLEM_STOPPED);
+    assert_int_equal(w->ks[0].report.datapath, REPORT_DATAPATH_WORKS);
+    world_close(w);
 }
 
 static void a_data_path_failure_and_its_recovery_are_reported(void **state)

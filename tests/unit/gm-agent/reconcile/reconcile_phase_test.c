@@ -9,19 +9,16 @@ enum {
     CLOSED = RECONCILE_CLOSED,
     ACTIVE = RECONCILE_ACTIVE,
     HANDING_OVER = RECONCILE_HANDING_OVER,
-    STOPPING = RECONCILE_STOPPING,
 };
 
 static void every_event_leads_to_the_expected_phase(void **state)
 {
     static const unsigned next[RECONCILE_EVENT_COUNT][RECONCILE_PHASE_COUNT] = {
-        [RECONCILE_ON_INHERITED_KEYS] = {INHERITED, INHERITED, INHERITED, INHERITED, HANDING_OVER, STOPPING},
-        [RECONCILE_ON_NO_POLICY] = {CLOSED, CLOSED, CLOSED, CLOSED, HANDING_OVER, STOPPING},
-        [RECONCILE_ON_RESUMED_KEYS] = {RESUMED, RESUMED, RESUMED, RESUMED, HANDING_OVER, STOPPING},
-        [RECONCILE_ON_POLICY] = {ACTIVE, ACTIVE, ACTIVE, ACTIVE, HANDING_OVER, STOPPING},
-        [RECONCILE_ON_HAND_OVER] = {HANDING_OVER, HANDING_OVER, HANDING_OVER, HANDING_OVER, HANDING_OVER,
-                                    STOPPING},
-        [RECONCILE_ON_STOP] = {STOPPING, STOPPING, STOPPING, STOPPING, HANDING_OVER, STOPPING},
+        [RECONCILE_ON_INHERITED_KEYS] = {INHERITED, INHERITED, INHERITED, INHERITED, HANDING_OVER},
+        [RECONCILE_ON_NO_POLICY] = {CLOSED, CLOSED, CLOSED, CLOSED, HANDING_OVER},
+        [RECONCILE_ON_RESUMED_KEYS] = {RESUMED, RESUMED, RESUMED, RESUMED, HANDING_OVER},
+        [RECONCILE_ON_POLICY] = {ACTIVE, ACTIVE, ACTIVE, ACTIVE, HANDING_OVER},
+        [RECONCILE_ON_HAND_OVER] = {HANDING_OVER, HANDING_OVER, HANDING_OVER, HANDING_OVER, HANDING_OVER},
     };
     (void)state;
     for (enum reconcile_event event = 0; event < RECONCILE_EVENT_COUNT; event++)
@@ -33,10 +30,9 @@ static void every_event_leads_to_the_expected_phase(void **state)
 static void every_phase_allows_only_its_actions(void **state)
 {
     static const bool allowed[RECONCILE_ACTION_COUNT][RECONCILE_PHASE_COUNT] = {
-        [RECONCILE_RUN_PASS] = {true, true, true, true, false, false},
-        [RECONCILE_BACKEND_FIRST] = {false, false, true, false, false, false},
-        [RECONCILE_FAIL_OPEN] = {false, false, false, false, true, false},
-        [RECONCILE_REMOVE_STATE] = {false, false, false, false, false, true},
+        [RECONCILE_RUN_PASS] = {true, true, true, true, false},
+        [RECONCILE_BACKEND_FIRST] = {false, false, true, false, false},
+        [RECONCILE_FAIL_OPEN] = {false, false, false, false, true},
     };
     (void)state;
     for (enum reconcile_action action = 0; action < RECONCILE_ACTION_COUNT; action++)

@@ -85,10 +85,13 @@ static void start(enum gm_backend backend)
 static int stop(void **state)
 {
     (void)state;
-    if (reconciler != NULL)
-        reconciler_stop(reconciler, false);
+    bool changed;
+    if (reconciler == NULL)
+        return 0;
     reconciler_free(reconciler);
     reconciler = NULL;
+    if (forwarding_revert(&config, &changed) == E_OK) /* as "gm-agent open --revert-forwarding" does */
+        assert_ok(datapath_sweep(&config, config.backend));
     return 0;
 }
 
@@ -391,8 +394,8 @@ static void the_guard_stays_while_another_instance_needs_forwarding(void **state
     assert_ok(reconciler_apply(other, &wanted).err);
     stop(state);
     run("test $(sysctl -n net.ipv4.ip_forward) = 1 && nft list tables | grep -q quorate_gdoi0_guard");
-    reconciler_stop(other, false);
     reconciler_free(other);
+    assert_ok(forwarding_revert(&second, &(bool){false}));
     assert_forwarding("", 0, 1);
 }
 
@@ -418,7 +421,7 @@ static void close_trusts_no_saved_ruleset(void **state)
     static const char is_open[] = "nft list set " GUARD " open | grep -q elements";
     struct datapath_state closed = {.closed = true, .backend = GM_BACKEND_XFRM};
     start(GM_BACKEND_XFRM);
-    reconciler_stop(reconciler, true);
+    reconciler_stop(reconciler);
     reconciler_free(reconciler);
     reconciler = NULL;
     assert_ok(boot_close(&config, &closed, true));
@@ -432,17 +435,16 @@ static void close_trusts_no_saved_ruleset(void **state)
     stop(state);
 }
 
-static void only_an_orderly_exit_removes_the_guard(void **state)
+static void only_an_orderly_exit_without_fail_close_removes_the_guard(void **state)
 {
     static const struct {
         enum gm_backend backend;
-        bool fail_open, stops, hands_over, keeps_guard;
+        bool fail_open, stops, keeps_guard;
     } cases[] = {
         {GM_BACKEND_USER, .fail_open = true, .keeps_guard = true},
-        {GM_BACKEND_USER, .stops = true},
-        {GM_BACKEND_USER, .stops = true, .hands_over = true, .keeps_guard = true},
-        {GM_BACKEND_USER, .fail_open = true, .stops = true, .hands_over = true},
-        {GM_BACKEND_XFRM, .fail_open = true, .stops = true, .hands_over = true, .keeps_guard = true},
+        {GM_BACKEND_USER, .stops = true, .keeps_guard = true},
+        {GM_BACKEND_USER, .fail_open = true, .stops = true},
+        {GM_BACKEND_XFRM, .fail_open = true, .stops = true, .keeps_guard = true},
     };
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -450,7 +452,7 @@ static void only_an_orderly_exit_removes_the_guard(void **state)
         assert_int_equal(reconciler_phase(reconciler), RECONCILE_ACTIVE);
         config.fail_open = cases[i].fail_open;
         if (cases[i].stops)
-            reconciler_stop(reconciler, cases[i].hands_over);
+            reconciler_stop(reconciler);
         reconciler_free(reconciler);
         reconciler = NULL;
         run("tables=$(nft list tables) && test $(echo \"$tables\" | grep -cx 'table " GUARD "') = %d",
@@ -501,7 +503,7 @@ int main(void)
         cmocka_unit_test_teardown(the_guard_stays_while_another_instance_needs_forwarding, stop),
         cmocka_unit_test_teardown(settings_that_stop_protected_traffic_are_repaired_or_reported, stop),
         cmocka_unit_test_teardown(close_trusts_no_saved_ruleset, stop),
-        cmocka_unit_test_teardown(only_an_orderly_exit_removes_the_guard, stop),
+        cmocka_unit_test_teardown(only_an_orderly_exit_without_fail_close_removes_the_guard, stop),
         cmocka_unit_test(failures_and_route_churn_are_throttled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
