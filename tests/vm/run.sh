@@ -94,7 +94,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cpu_began=$(cpu_s)
     prepare "$2" || return 1
     rm -rf "$work/suite" && mkdir "$work/suite"
-    cp deploy/netlab.sh tests/lib/{check,router_setups,routed_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/network/{firewall,vxlan}.md "$work/suite/"
+    cp deploy/netlab.sh tests/lib/{check,router_setups,routed_setups,interface_setups,vxlan}.sh tests/vm/guest/{lib,shaken,bench_lab}.sh docs/network/{firewall,vxlan}.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     case $1 in
     clocks.sh | restore.sh) cp deploy/container/group.conf "$work/suite/" ;;

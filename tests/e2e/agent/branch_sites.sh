@@ -9,7 +9,7 @@ E2E=qbs
 . "$root/tests/lib/router_setups.sh"
 
 new_router() { # ACL
-    SETUPS_FORCE="acl=$1 lan=plain uplink=plain lan1=unlisted routing=single wan1=unlisted identity=wan state=running
+    SETUPS_FORCE="acl=$1 lan=plain uplink=plain lan1=plain routing=single wan1=unlisted identity=wan state=running
         $(printf ' %s=none' queues churn container line tunnel mtu switch firewall nat snat history links daemon hub)" setup_draw 1
     setup_prepare
 }

@@ -14,7 +14,8 @@ CHECK_LOG_BYTES=20000
 # Only some kernels refuse these connections, so this setup is not drawn. Marked connections must still work.
 reports_refused_connections() {
     local forced=(backends=user-user lan=bridge listener=lan0 switch=netfilter snat=into queues=classes routing=single acl=ipv4 state=running
-        {vrf,history,event,multicast,nat,line,drops,disturb-1,disturb-2,links,daemon,transit,hub,forwarding,narrow}"=none")
+        {vrf,history,event,multicast,nat,line,drops,disturb-1,disturb-2,links,daemon,transit,hub,forwarding,narrow,unlisted,shared,addressing,names,site-address}"=none")
+    local pinned_in_vm=()
     SETUPS_FORCE=${forced[*]} setup_draw 19
     SETUPS_FLOWS='host-*|class-*|translated*' setup_check && [ -n "${tally[setups with flows that failed closed, cause bridge]:-}" ]
 }
