@@ -7,7 +7,6 @@
 
 #include "base/text/text_append.h"
 #include "gm-agent/config/instance.h"
-#include "gm-agent/daemon/state_file.h"
 
 #define DEFAULT_SOCKET "/run/quorate/gm-agent.sock"
 #define DEFAULT_SOCKETS "/run/quorate/gm-*.sock"
@@ -55,7 +54,7 @@ const char *command_config_path(const struct invocation *in)
 bool command_load_config(struct gm_config *out, const char *path)
 {
     struct conf_error error;
-    if (state_file_load_config(out, path, &error) == E_OK)
+    if (gm_config_load(out, path, &error) == E_OK)
         return true;
     if (error.line != 0)
         fprintf(stderr, "%s%s:%u: %s\n", event_priority(LOG_ERR), error.file, error.line, error.message);

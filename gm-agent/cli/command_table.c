@@ -174,7 +174,8 @@ const struct command command_table[] = {
      "Refused while the agent is running. --revert-forwarding first undoes\n"
      "datapath.enable_forwarding.",
      .run = open_command},
-    {"enrol --server HOST --token TOKEN [--start] [--timeout SECONDS] [--lan INTERFACE]... [--wan INTERFACE] "
+    {"enrol --server HOST --token TOKEN [--start] [--timeout SECONDS] [--lan INTERFACE]... [--wan "
+     "INTERFACE]... "
      "[--vrf NAME] [--backend BACKEND] [--protocol PROTOCOL] [--force]",
      "Enrol this host and write its configuration\n"
      "--server HOST[:PORT]     key server (required; up to 4; default port 8482)\n"
@@ -182,7 +183,7 @@ const struct command command_table[] = {
      "--start                  also start the service and wait for registration\n"
      "--timeout SECONDS        how long --start waits (default 60)\n"
      "--lan INTERFACE          protected interface (repeatable; default: detect)\n"
-     "--wan INTERFACE          uplink interface (default: detect)\n"
+     "--wan INTERFACE          uplink interface (repeatable; default: detect)\n"
      "--vrf NAME               VRF of the interfaces and the key servers\n"
      "--backend BACKEND        auto (default), user, xfrm or none\n"
      "--protocol PROTOCOL      gdoi (default) or gikev2\n"

@@ -6,12 +6,12 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "gm-agent/cli/enrol_host.h"
 #include "gm-agent/cli/host_check.h"
 #include "gm-agent/cli/server_check.h"
 #include "gm-agent/cli/service_unit.h"
 #include "gm-agent/config/enrol.h"
 #include "gm-agent/daemon/handover_file.h"
-#include "gm-agent/daemon/state_file.h"
 #include "gm-agent/daemon/status_client.h"
 #include "gm-agent/explain/summary.h"
 
@@ -183,10 +183,11 @@ static bool finish(const struct enrol_job *job, const char *unit)
 {
     static struct gm_config config;
     struct conf_error error;
-    bool done = state_file_load_config(&config, job->config_path, &error) == E_OK;
+    bool done = gm_config_load(&config, job->config_path, &error) == E_OK;
     if (done) {
         /* A running agent recreates the file, and its successor discards it if the credentials have changed. */
         handover_file_remove(&config);
+        enrol_host_print_unlisted(job->config_path, &config);
         host_check_print_networks(&config, job->acl, job->acl_count);
         if (job->start)
             done = start(job, unit, &config);
@@ -214,7 +215,9 @@ int enrol_command(struct invocation *in)
     if (instance == nullptr && strchr(unit, '@') != nullptr)
         unit[0] = '\0';
     const bool enrolled = enrol_job_init(&job, command_config_path(in), instance, &in->call.arguments) &&
-                          check_host(&job, unit) && enrol_job_run(&job);
+                          enrol_host_list_interfaces(&job) && check_host(&job, unit) && enrol_job_run(&job);
     enrol_job_close(&job);
+    if (enrolled)
+        enrol_host_write_site_address(&job);
     return enrolled && finish(&job, unit) ? EXIT_DONE : EXIT_FAILED;
 }

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <ifaddrs.h>
-#include <net/if.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +11,6 @@
 #include "base/conf/saved_word.h"
 #include "base/tcp_ask.h"
 #include "base/text/hex.h"
-#include "base/text/text_append.h"
 #include "gm-agent/config/config_parts.h"
 #include "gm-agent/config/instance.h"
 
@@ -22,8 +20,6 @@ enum {
     DEVICE_COUNT_MAX = 1024,
 };
 enum { TIMEOUT_S_DEFAULT = 60, TIMEOUT_S_MAX = 3600 };
-
-enum { CANDIDATES_TEXT_MAX = 256 };
 
 static bool complain(const char *what, const char *value)
 {
@@ -57,11 +53,27 @@ static bool add_server(struct enrol_job *a, const char *text)
     return true;
 }
 
-static bool name_device(char out[GM_DEVICE_MAX], const char *text)
+static bool is_device(const char *name)
 {
-    if (if_nametoindex(text) == 0 || strlen(text) >= GM_DEVICE_MAX)
-        return complain("no such interface", text);
-    memcpy(out, text, strlen(text) + 1);
+    const char *fault = gm_config_check_interface(name);
+    return fault == nullptr || complain(name, fault);
+}
+
+bool enrol_names_has(const struct enrol_names *list, const char *name)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (strcmp(list->names[i], name) == 0)
+            return true;
+    return false;
+}
+
+bool enrol_names_add(struct enrol_names *list, const char *name)
+{
+    if (enrol_names_has(list, name))
+        return true;
+    if (list->count == ARRAY_LEN(list->names))
+        return complain("too many interfaces", name);
+    snprintf(list->names[list->count++], GM_DEVICE_MAX, "%s", name);
     return true;
 }
 
@@ -97,12 +109,13 @@ static bool read_option(struct enrol_job *a, const char *name, char *value)
     if (strcmp(name, "--token") == 0)
         return read_token(a, value);
     if (strcmp(name, "--wan") == 0)
-        return name_device(a->site.wan, value);
-    if (strcmp(name, "--vrf") == 0)
-        return name_device(a->site.vrf, value);
+        return is_device(value) && enrol_names_add(&a->site.wan, value);
     if (strcmp(name, "--lan") == 0)
-        return (a->site.lan_count < GM_LAN_MAX || complain("--lan: too many interfaces", "")) &&
-               name_device(a->site.lan[a->site.lan_count++], value);
+        return is_device(value) && enrol_names_add(&a->site.lan, value);
+    if (strcmp(name, "--vrf") == 0) {
+        snprintf(a->site.vrf, sizeof(a->site.vrf), "%s", value);
+        return is_device(value);
+    }
     if (strcmp(name, "--backend") == 0)
         return read_backend(a, value);
     if (strcmp(name, "--protocol") == 0)
@@ -130,64 +143,47 @@ static bool is_in_scope(const struct enrol_site *site, const char *device)
     return site->vrf[0] == '\0' || access(path, F_OK) == 0;
 }
 
-/* The device with the member's address is the WAN; the only other one with an address is the LAN. Devices that
- * are down count, or a management interface would be chosen while the LAN is down. */
-static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
+static bool find_member_device(struct enrol_site *site, const struct ifaddrs *list)
 {
-    char text[ADDR_TEXT_MAX], lan[GM_DEVICE_MAX] = "", wan[GM_DEVICE_MAX] = "",
-                              candidates[CANDIDATES_TEXT_MAX] = "";
-    bool several = false;
+    char text[ADDR_TEXT_MAX];
     size_t seen = 0;
-    for (const struct ifaddrs *i = list; i != NULL && seen < DEVICE_COUNT_MAX; i = i->ifa_next, seen++) {
-        if (i->ifa_addr == NULL || strlen(i->ifa_name) >= GM_DEVICE_MAX)
+    for (const struct ifaddrs *i = list; i != nullptr && seen < DEVICE_COUNT_MAX; i = i->ifa_next, seen++) {
+        if (i->ifa_addr == nullptr)
             continue;
-        struct addr addr = endpoint_from_sockaddr(i->ifa_addr).addr;
-        if (addr_equal(&addr, &site->member) &&
-            (is_in_scope(site, i->ifa_name) || strcmp(i->ifa_name, site->vrf) == 0))
-            memcpy(wan, i->ifa_name, strlen(i->ifa_name) + 1);
+        char name[GM_DEVICE_MAX]; /* without the suffix of an alias, such as ":1" */
+        snprintf(name, sizeof(name), "%.*s", (int)strcspn(i->ifa_name, ":"), i->ifa_name);
+        const struct addr addr = endpoint_from_sockaddr(i->ifa_addr).addr;
+        if (addr_equal(&addr, &site->member) && (is_in_scope(site, name) || strcmp(name, site->vrf) == 0))
+            memcpy(site->device, name, sizeof(name));
     }
-    if (wan[0] == '\0' && site->vrf[0] != '\0')
-        return complain("the token was issued for an address that is not configured in this VRF",
-                        addr_format(&site->member, text));
-    if (wan[0] == '\0')
-        return complain("the token was issued for an address that is not configured on this host",
-                        addr_format(&site->member, text));
-    if (site->keeps_datapath)
+    if (site->device[0] != '\0')
         return true;
-    bool is_loopback = strcmp(wan, "lo") == 0 || strcmp(wan, site->vrf) == 0;
-    if (site->wan[0] == '\0' && is_loopback && strcmp(site->backend, "none") != 0)
-        return complain("the member's address is on a loopback interface; specify the uplink with --wan", "");
-    if (site->wan[0] == '\0')
-        memcpy(site->wan, wan, sizeof(wan));
-    seen = 0;
-    for (const struct ifaddrs *i = list; i != NULL && seen < DEVICE_COUNT_MAX; i = i->ifa_next, seen++) {
-        if (i->ifa_addr == NULL || i->ifa_addr->sa_family != AF_INET || (i->ifa_flags & IFF_LOOPBACK) != 0 ||
-            strlen(i->ifa_name) >= GM_DEVICE_MAX || strcmp(i->ifa_name, site->wan) == 0 ||
-            !is_in_scope(site, i->ifa_name))
-            continue;
-        if (strcmp(lan, i->ifa_name) == 0)
-            continue;
-        several = lan[0] != '\0';
-        text_append(candidates, sizeof(candidates), "%s%s", several ? ", " : "", i->ifa_name);
-        memcpy(lan, i->ifa_name, strlen(i->ifa_name) + 1);
-    }
-    if (site->lan_count > 0 || strcmp(site->backend, "none") == 0)
-        return true;
-    if (lan[0] == '\0')
-        return complain("cannot determine the LAN interface; specify it with --lan", "");
-    if (several)
-        return complain(
-            "cannot determine the LAN interface; specify it with --lan, once for each LAN. Candidates",
-            candidates);
-    memcpy(site->lan[site->lan_count++], lan, sizeof(lan));
-    return true;
+    return complain(site->vrf[0] != '\0'
+                        ? "the token was issued for an address that is not configured in this VRF"
+                        : "the token was issued for an address that is not configured on this host",
+                    addr_format(&site->member, text));
+}
+
+/* Repeating the options of the first enrolment keeps the interfaces that were detected, or added since. */
+static void keep_saved_list(struct enrol_names *given, const struct conf_node *datapath, const char *setting)
+{
+    struct enrol_names saved = {};
+    struct conf_error ignored; /* The rehearsal reports an invalid list. */
+    const struct conf_node *list = conf_is_list(datapath, setting) ? conf_at(datapath, setting) : nullptr;
+    for (size_t i = 0; i < conf_count(list) && saved.count < ARRAY_LEN(saved.names); i++)
+        saved.count +=
+            conf_item_text(conf_item(list, i), saved.names[saved.count], GM_DEVICE_MAX, &ignored) == E_OK;
+    for (size_t i = 0; i < given->count; i++)
+        if (!enrol_names_has(&saved, given->names[i]))
+            return;
+    given->count = 0;
 }
 
 static err_t note_saved(struct enrol_job *a, const struct conf_node *root, struct conf_error *error)
 {
     struct enrol_site *site = &a->site;
     const struct conf_node *local = NULL, *datapath = NULL;
-    char backend[CONF_TEXT_MAX] = "", wan[CONF_TEXT_MAX] = "";
+    char backend[CONF_TEXT_MAX] = "";
     uint32_t port = GDOI_PORT;
     err_t err;
     if ((err = conf_group(root, "local", &local, error)) != E_OK ||
@@ -197,15 +193,15 @@ static err_t note_saved(struct enrol_job *a, const struct conf_node *root, struc
         return err;
     if (site->vrf[0] == '\0')
         err = conf_text(local, "vrf", false, site->vrf, sizeof(site->vrf), error);
-    if (err == E_OK && conf_is_list(datapath, "wan") && conf_count(conf_at(datapath, "wan")) > 0)
-        err = conf_item_text(conf_item(conf_at(datapath, "wan"), 0), wan, sizeof(wan), error);
-    if (strcmp(site->wan, wan) == 0)
-        site->wan[0] = '\0'; /* Repeating the option of the first enrolment keeps the further uplinks. */
     a->agent_port = (uint16_t)port;
     site->saved_path = a->config_path;
     site->keeps_socket = conf_has(root, "status_socket");
     site->keeps_datapath =
         conf_has(datapath, "wan") || (!site->has_backend && strcasecmp(backend, "none") == 0);
+    if (site->keeps_datapath) {
+        keep_saved_list(&site->wan, datapath, "wan");
+        keep_saved_list(&site->lan, datapath, "lan");
+    }
     return err;
 }
 
@@ -239,7 +235,7 @@ static bool look_around(struct enrol_job *a)
         return false;
     if (getifaddrs(&list) != 0)
         return complain("cannot list the network interfaces", strerror(errno));
-    bool fine = look_at_devices(&a->site, list);
+    bool fine = find_member_device(&a->site, list);
     enrol_find_sibling(a, list);
     freeifaddrs(list);
     int len = snprintf(a->site.psk_path, sizeof(a->site.psk_path), "%s.psk", a->config_path);
@@ -348,16 +344,13 @@ static void replace_unusable_names(struct enrol_grant *grant)
     }
 }
 
-static bool has_same_lans(const struct enrol_site *site, const struct gm_datapath_config *saved)
+static bool is_listed(const struct enrol_names *given, const struct gm_datapath_config *saved,
+                      enum gm_role role)
 {
-    for (size_t i = 0; i < saved->lan_count; i++) {
-        size_t k = 0;
-        while (k < site->lan_count && strcmp(site->lan[k], saved->lan[i]) != 0)
-            k++;
-        if (k == site->lan_count)
+    for (size_t i = 0; i < given->count; i++)
+        if (gm_config_role(saved, given->names[i]) != role)
             return false;
-    }
-    return site->lan_count == saved->lan_count;
+    return true;
 }
 
 /* Returns the name of an option that was given and contradicts the saved configuration, or NULL. */
@@ -375,9 +368,9 @@ static const char *differing_option(const struct enrol_job *job, const struct gm
         return "vrf";
     if (strcmp(site->backend, "none") == 0) /* It uses no interfaces. */
         return NULL;
-    if (site->wan[0] != '\0' && strcmp(site->wan, datapath->wan) != 0)
+    if (!is_listed(&site->wan, datapath, GM_ROLE_WAN))
         return "wan";
-    return site->lan_count > 0 && !has_same_lans(site, datapath) ? "lan" : NULL;
+    return is_listed(&site->lan, datapath, GM_ROLE_LAN) ? NULL : "lan";
 }
 
 /* The token is used up, so the file cannot be written again. The caller reports a file that does not load. */
@@ -401,9 +394,12 @@ static bool keep_saved(const struct enrol_job *job)
 
 static void print_interfaces(const struct enrol_site *site)
 {
-    printf("WAN: %s; LAN:", site->wan);
-    for (size_t i = 0; i < site->lan_count; i++)
-        printf(" %s", site->lan[i]);
+    printf("WAN:");
+    for (size_t i = 0; i < site->wan.count; i++)
+        printf(" %s", site->wan.names[i]);
+    printf("; LAN:");
+    for (size_t i = 0; i < site->lan.count; i++)
+        printf(" %s", site->lan.names[i]);
     puts("");
 }
 
@@ -434,7 +430,7 @@ bool enrol_job_run(struct enrol_job *job)
     if (err == E_OK && job->site.saved_path != NULL)
         puts("The group, servers, address and key were replaced. Other settings were kept, unless given as "
              "options.");
-    if (err == E_OK && !job->site.keeps_datapath && job->site.lan_count > 0)
+    if (err == E_OK && !job->site.keeps_datapath && job->site.lan.count > 0)
         print_interfaces(&job->site);
     enrol_grant_close(&grant);
     return err == E_OK;

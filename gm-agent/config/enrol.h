@@ -1,7 +1,7 @@
 /* enrol.h - exchanges a one-time token for a pre-shared key (proto/ike/enrol.h), and writes the key and a
  * configuration file. The enrol_job functions print their errors.
  *
- *   enrol.c       options, interface detection and the request
+ *   enrol.c       options and the request
  *   enrol_file.c  the configuration text and the two files */
 #ifndef GM_AGENT_CONFIG_ENROL_H
 #define GM_AGENT_CONFIG_ENROL_H
@@ -18,6 +18,11 @@ enum {
     ENROL_PATH_MAX = 240, /* bytes with NUL */
 };
 
+struct enrol_names {
+    char names[GM_LAN_MAX][GM_DEVICE_MAX];
+    size_t count;
+};
+
 /* What the configuration is made of. */
 struct enrol_site {
     struct addr member;
@@ -31,9 +36,8 @@ struct enrol_site {
     const char *instance;    /* NULL: the default agent */
     char tun[GM_DEVICE_MAX]; /* empty: the default */
     char vrf[GM_DEVICE_MAX]; /* empty: none */
-    char wan[GM_DEVICE_MAX];
-    char lan[GM_LAN_MAX][GM_DEVICE_MAX];
-    size_t lan_count;
+    char device[GM_DEVICE_MAX];  /* It has the member's address. */
+    struct enrol_names wan, lan; /* With keeps_datapath, an empty list leaves the saved one unchanged. */
     char psk_path[ENROL_PATH_MAX];
     char token_id[2 * ENROL_ID_LEN + 1]; /* Not secret. It identifies the token that produced the file. */
 };
@@ -52,9 +56,12 @@ struct enrol_job {
     bool is_enrolled; /* The command is being repeated: this token has already produced the configuration. */
 };
 
-/* Reads the options and detects the interfaces. Call enrol_job_close in any case. */
+/* Reads the options and the saved file. Call enrol_job_close in any case. */
 [[nodiscard]] bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance,
                     const struct command_arguments *arguments);
+bool enrol_names_has(const struct enrol_names *list, const char *name);
+/* Ignores a name that is already listed. Returns false after printing an error if the list is full. */
+[[nodiscard]] bool enrol_names_add(struct enrol_names *list, const char *name);
 /* Uses the token and writes the files. If the job is_enrolled, only checks that its options match the file. */
 [[nodiscard]] bool enrol_job_run(struct enrol_job *job);
 /* Sets the token's sibling if the configuration's directory has another enrolled instance of this router. */

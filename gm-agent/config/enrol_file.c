@@ -56,20 +56,30 @@ static void put_servers(char out[ENROL_CONFIG_MAX], const struct enrol_grant *gr
     }
 }
 
-static void put_lans(char out[ENROL_CONFIG_MAX], const struct enrol_site *site)
+static void put_names(char out[ENROL_CONFIG_MAX], const struct enrol_names *list)
 {
     put(out, "[ ");
-    for (size_t i = 0; i < site->lan_count; i++)
-        put(out, "%s\"%s\"", i > 0 ? ", " : "", site->lan[i]);
+    for (size_t i = 0; i < list->count; i++)
+        put(out, "%s\"%s\"", i > 0 ? ", " : "", list->names[i]);
     put(out, " ]");
+}
+
+static void put_wans(char out[ENROL_CONFIG_MAX], const struct enrol_names *list)
+{
+    if (list->count == 1)
+        put(out, "\"%s\"", list->names[0]);
+    else
+        put_names(out, list);
 }
 
 static void put_datapath(char out[ENROL_CONFIG_MAX], const struct enrol_site *site)
 {
     put(out, "{ backend = \"%s\"; ", site->backend);
-    if (site->lan_count > 0) {
-        put(out, "wan = \"%s\"; lan = ", site->wan);
-        put_lans(out, site);
+    if (site->lan.count > 0) {
+        put(out, "wan = ");
+        put_wans(out, &site->wan);
+        put(out, "; lan = ");
+        put_names(out, &site->lan);
         put(out, "; enable_forwarding = true; close_on_exit = true; exempt_routing = true; ");
     }
     if (site->is_dual_stack)
@@ -109,10 +119,12 @@ static void set_datapath(struct editor *e, const struct enrol_site *site)
     }
     if (site->has_backend)
         set_string(e, "datapath", "backend", site->backend);
-    if (site->wan[0] != '\0')
-        set_string(e, "datapath", "wan", site->wan);
-    if (site->lan_count > 0) {
-        put_lans(e->value, site);
+    if (site->wan.count > 0) {
+        put_wans(e->value, &site->wan);
+        set(e, "datapath", "wan");
+    }
+    if (site->lan.count > 0) {
+        put_names(e->value, &site->lan);
         set(e, "datapath", "lan");
     }
 }

@@ -74,10 +74,10 @@ const struct addr *router_probe_echo_source(const struct router_check *check, co
 {
     struct echo_request request = {check, target};
     const struct topology_address *best =
-        site_choice_find(check->topology, AF_INET, SITE_USE_OWN_TRAFFIC, can_send_echo, &request);
+        site_choice_find(check->topology, AF_INET, can_send_echo, &request);
     *is_protected = best != NULL;
     request.target = NULL;
     if (best == NULL)
-        best = site_choice_find(check->topology, AF_INET, SITE_USE_OWN_TRAFFIC, can_send_echo, &request);
+        best = site_choice_find(check->topology, AF_INET, can_send_echo, &request);
     return best != NULL ? &best->local : NULL;
 }

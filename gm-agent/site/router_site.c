@@ -69,7 +69,7 @@ static bool is_denied_alone(const struct selector *entries, size_t count, const 
 static bool can_probe(const struct topology_address *address, enum site_rank rank, const void *context)
 {
     const struct search *search = context;
-    const bool is_loopback = rank == SITE_RANK_LOOPBACK || rank == SITE_RANK_OTHER_LOOPBACK;
+    const bool is_loopback = rank == SITE_RANK_LOOPBACK;
     const struct router_check *check = search->check;
     const struct addr *own = &address->local, *lan = search->lan != NULL ? &search->lan->local : NULL;
     if (is_loopback && lan != NULL &&
@@ -90,8 +90,8 @@ const struct topology_address *router_site_address(const struct router_check *ch
 {
     const struct search search = {
         check, networks->router_is_host ? SITE_RANK_UPLINK : SITE_RANK_TRANSIT,
-        site_choice_find(check->topology, family, SITE_USE_PATHS, is_protected_lan, check)};
-    return site_choice_find(check->topology, family, SITE_USE_PATHS, can_probe, &search);
+        site_choice_find(check->topology, family, is_protected_lan, check)};
+    return site_choice_find(check->topology, family, can_probe, &search);
 }
 
 /* The prefix length tells the key servers which routers form one site. */
@@ -131,7 +131,7 @@ bool router_site_problem(const struct router_check *check, const struct local_ne
     char text[ADDR_TEXT_MAX];
     struct site site = {0};
     if (configured->family != 0 &&
-        site_choice_find(check->topology, configured->family, SITE_USE_PATHS, is_configured, NULL) == NULL)
+        site_choice_find(check->topology, configured->family, is_configured, NULL) == NULL)
         fault = "is not assigned to any of this agent's interfaces";
     else if (configured->family != 0 && check->acl_count != 0 && !router_networks_protect(check, configured))
         fault = "is not inside the ACL";

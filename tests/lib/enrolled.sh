@@ -28,6 +28,8 @@ enrolled_conf() {
     replace_enrolled "address = $value" "$4"
     replace_enrolled "psk_file = $value" "psk_file = \"$NETLAB_DIR/psk\";"
     replace_enrolled "status_socket = $value" "status_socket = \"$NETLAB_DIR/$1.sock\";"
+    # The site address names the template's LAN. Without the setting, an agent makes the same choice at run time.
+    [[ ! $text =~ \ site_address\ =[^\;]*\; ]] || text=${text/"${BASH_REMATCH[0]}"/}
     [ $# = 4 ] || replace_enrolled "backend = $value wan = $value lan = [^;]*;" "$5"
     echo "$text" > "$NETLAB_DIR/$1.conf"
     chmod 600 "$NETLAB_DIR/$1.conf"

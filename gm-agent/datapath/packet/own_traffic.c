@@ -31,8 +31,7 @@ static const struct topology_address *address_within(const struct policy_list *l
                                                      const struct topology *topology)
 {
     const struct permit permit = {list, &list->entries[at]};
-    return site_choice_find(topology, permit.entry->match.src.addr.family, SITE_USE_OWN_TRAFFIC, is_permitted,
-                            &permit);
+    return site_choice_find(topology, permit.entry->match.src.addr.family, is_permitted, &permit);
 }
 
 const struct addr *own_traffic_source(const struct policy_list *list, size_t at,
@@ -45,7 +44,7 @@ const struct addr *own_traffic_source(const struct policy_list *list, size_t at,
         if (!protects_sent(&list->entries[later]) || !selector_covers(&list->entries[later].match, &traffic))
             continue;
         const struct topology_address *other = address_within(list, later, topology);
-        if (other != NULL && site_choice_is_better(topology, SITE_USE_OWN_TRAFFIC, other, best))
+        if (other != NULL && site_choice_is_better(topology, other, best))
             best = other;
     }
     return best != NULL ? &best->local : NULL;

@@ -15,6 +15,11 @@ is_quiet_during_ping() { # The ping outlasts the three samples of 2 s that raise
         netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm2.conf" status > /dev/null &&
         shown says '^Status: healthy' status
 }
+enrols() { # N
+    netlab_ksctl 1 enrol token G1 "10.1.$((12 + $1)).2" |
+        netlab_in "gm$1" "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$1.conf" enrol --server 10.1.11.2 --token - --backend user &&
+        edit_agents "s|/run/quorate/gm-agent.sock|$NETLAB_DIR/gm$1.sock|" "$1"
+}
 
 netlab_up 3 1
 ip -n "$(netlab_ns h3)" link set eth0 down name eth1 netns "$(netlab_ns h2)"
@@ -22,13 +27,17 @@ printf '%s\n' 'address flush dev eth0' 'link add br0 up type bridge' 'link set e
     'address add 192.168.14.10/24 dev br0' 'route replace default via 192.168.14.1' | netlab_in h2 ip -batch -
 netlab_in gm3 ip address flush dev lan0
 netlab_in gm3 ip address add 192.168.14.2/24 dev lan0
+# The master also has a VRRP virtual address, and each router has a router ID inside the ACL.
+netlab_in gm2 ip address add 192.168.14.254/24 dev lan0
+for n in 2 3; do netlab_in gm$n ip address add 192.168.255.$n/32 dev lo; done
 netlab_psk > /dev/null
 require "the key server starts" netlab_cluster 1
 for n in 1 2 3; do
-    netlab_gm_conf $n 10.1.11.2
+    require "router $n enrols" netlab_wait 10 enrols $n
     echo 'report_interval_s = 8;' >> "$NETLAB_DIR/gm$n.conf"
     netlab_start_gm $n
 done
+check "the master has written its own LAN address" grep -F 'site_address = [ "192.168.14.1" ];' "$NETLAB_DIR/gm2.conf"
 require "the paths work" shown netlab_wait 30 says '^Paths: 2 working' path list
 
 netlab_in wan ip route add 192.168.14.10/32 via $standby

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # One site address serves path probes and the router's own traffic. Site 1's hosts are behind a layer-3 switch, on a link outside the ACL.
-# Routers 2 and 3 form site 2. Later, both sites get the same guest network, which the WAN does not route.
+# Routers 2 and 3 form site 2. Later, they get a guest network, which the WAN does not route.
 set -u
 E2E=qsa
 NETLAB_QUICK=1
@@ -45,8 +45,8 @@ for n in 2 3; do
     at "gm$n" "address add 192.168.200.1/22 dev lan0; address add 192.168.255.$((3 + n))/32 dev lo"
     require "router $n is given its loopback address" restart_with $n "site_address = [ \"192.168.255.$((3 + n))/30\" ];"
 done
-at gm1 'address add 192.168.200.1/22 dev lan0; address add 192.168.255.1/32 dev lo'
-check "a loopback address is preferred" netlab_wait 10 sends_from 1 192.168.255.1 192.168.14.10
+at gm1 'address add 192.168.255.1/32 dev lo'
+check "a router without a LAN in the ACL uses its loopback address" netlab_wait 10 sends_from 1 192.168.255.1 192.168.14.10
 check "the router reaches the other site" netlab_wait 10 reach gm1 192.168.14.10
 check "so does a router with the setting" netlab_wait 10 reach gm2 192.168.13.10
 require "site 1 is reported" netlab_wait 30 is_reported 10.1.13.2 192.168.255.1
@@ -61,10 +61,7 @@ check "the automatic choice applies meanwhile" netlab_wait 10 sends_from 1 192.1
 edit_agents 's/192.168.255.9/172.31.0.1/' 1
 check "so is an address outside the ACL" says 'site_address 172.31.0.1 is not inside the ACL' agent 1 -t
 
-# A state file of 0.6.0 lacks this companion. A running agent would write it again.
-netlab_stop gm2
-require "router 2 has recorded that it may choose a loopback address" rm "$NETLAB_DIR/gm2.sock.state.site"
-require "it restarts without the setting" restart_with 2 ''
-check "an upgraded router keeps its first LAN address" netlab_wait 10 sends_from 2 192.168.14.1 192.168.13.10
-check "and its largest LAN for probes" says 'Site address: 192.168.200.1 on lan0' agent 2 -t
+at gm2 'address delete 192.168.200.1/22 dev lan0'
+require "router 2 restarts without the setting" restart_with 2 ''
+check "it prefers its LAN to its loopback address" netlab_wait 10 sends_from 2 192.168.14.1 192.168.13.10
 e2e_end

@@ -17,9 +17,8 @@ static struct enrol_site site(void)
 {
     struct enrol_site s = {.member = addr_v4(10, 1, 13, 2),
                            .backend = "user",
-                           .wan = "wan0",
-                           .lan = {"lan0", "lan1"},
-                           .lan_count = 2};
+                           .wan = {{"wan0", "wan1"}, 2},
+                           .lan = {{"lan0", "lan1"}, 2}};
     snprintf(s.psk_path, sizeof(s.psk_path), "%s.psk", conf);
     return s;
 }
@@ -50,6 +49,7 @@ static void what_is_written_is_what_the_agent_reads(void **state)
     assert_true(addr_equal(&config.servers[1].addr, &g.servers[1]));
     assert_true(addr_equal(&config.local.addr, &s.member));
     assert_string_equal(config.datapath.wan, "wan0");
+    assert_string_equal(gm_config_wan(&config.datapath, 1), "wan1");
     assert_int_equal(config.datapath.lan_count, 2);
     assert_string_equal(config.datapath.lan[1], "lan1");
     gm_config_close(&config);
@@ -89,7 +89,7 @@ static void a_configuration_that_would_not_load_replaces_none(void **state)
     struct enrol_grant g = grant();
     struct conf_error error;
     struct gm_config config;
-    memcpy(s.lan[0], "wan0", 5); /* the LAN is the WAN */
+    memcpy(s.lan.names[0], "wan0", 5); /* the LAN is the WAN */
     assert_err(enrol_install(&s, &g, conf, &error), E_CONFIG);
     assert_ok(gm_config_load(&config, conf, &error)); /* that of before */
     gm_config_close(&config);
@@ -129,7 +129,7 @@ static void enrolling_again_replaces_only_the_group_servers_address_and_key(UNUS
     struct conf_error error;
     s.saved_path = conf;
     s.keeps_datapath = s.keeps_socket = true;
-    s.wan[0] = '\0';
+    s.wan.count = 0;
     strcpy(s.token_id, "1");
     assert_ok(file_save(conf, bytes_of_text(saved), NULL));
     assert_ok(enrol_install(&s, &g, conf, &error));

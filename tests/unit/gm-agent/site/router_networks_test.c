@@ -167,7 +167,6 @@ static int clear_router(void **state)
     (void)state;
     check.acl_count = config.deny_count = routes.count = topology.link_count = topology.address_count = 0;
     config.lan_count = 1;
-    topology.was_upgraded = false;
     return 0;
 }
 
@@ -324,7 +323,7 @@ static void assert_site_address(const char *address, unsigned bits)
     assert_string_equal(addr_format(own_traffic_source(&rules, 0, &topology), text), address);
 }
 
-static void a_loopback_is_preferred_unless_it_may_be_shared_or_split_a_site(void **state)
+static void a_loopback_is_used_only_without_a_lan_that_has_hosts(void **state)
 {
     (void)state;
     permit("10.0.0.0/8", "10.0.0.0/8");
@@ -332,22 +331,22 @@ static void a_loopback_is_preferred_unless_it_may_be_shared_or_split_a_site(void
     assert_site_address("10.9.0.0", 30);
     attach_loopback("dummy0", "10.53.0.53/32");
     assert_site_address("10.53.0.53", 32);
+    attach_loopback("lo", "10.255.0.1/32");
+    assert_site_address("10.255.0.1", 32);
     struct topology_address *agents = attach_loopback("dummy1", "10.254.0.1/32");
     agents->is_agents_loopback = true;
     assert_site_address("10.254.0.1", 32);
+    attach(LINK_LAN, net("192.168.1.0/24")); /* outside the ACL */
+    assert_site_address("10.254.0.1", 32);
     attach(LINK_LAN, net("10.1.0.0/24"));
     assert_site_address("10.1.0.0", 24);
-    attach_loopback("lo", "10.255.0.1/32");
-    assert_site_address("10.255.0.1", 32);
-    topology.shares_host = true;
+
+    struct topology_address *written = &topology.addresses[topology.address_count - 1];
+    written->is_configured = true;
+    attach(LINK_LAN, net("10.2.0.0/16"));
     assert_site_address("10.1.0.0", 24);
-    topology.shares_host = false;
-    topology.may_share_site = true;
-    assert_site_address("10.1.0.0", 24);
-    topology.was_upgraded = true;
-    topology.may_share_site = false;
-    assert_probes_from("10.1.0.0", 24);
-    assert_true(addr_equal(topology_lan_address(&topology, &acl[0].src), &topology.addresses[0].local));
+    topology.links[written->link].running = false;
+    assert_site_address("10.2.0.0", 16);
 
     agents->is_configured = true;
     assert_site_address("10.254.0.1", 32);
@@ -358,17 +357,17 @@ static void a_loopback_is_preferred_unless_it_may_be_shared_or_split_a_site(void
 static void a_loopback_is_used_only_if_the_acl_lets_it_reach_the_other_sites(void **state)
 {
     (void)state;
-    attach(LINK_LAN, net("192.168.1.0/24"));
+    attach(LINK_LAN, net("192.168.1.0/30"));
     attach_loopback("lo", "10.255.0.1/32");
     acl[0] = (struct selector){net("192.168.0.0/16"), .dst = net("192.168.0.0/16")};
     acl[1] = (struct selector){net("10.255.0.0/16"), .dst = net("10.99.0.0/24")};
     check.acl_count = 2;
-    assert_site_address("192.168.1.0", 24);
+    assert_site_address("192.168.1.0", 30);
     acl[1].dst = acl[0].dst;
     assert_site_address("10.255.0.1", 32);
     config.deny[0] = (struct selector){net("10.255.0.1/32"), net("10.255.0.2/32"), .deny = true};
     config.deny_count = 1;
-    assert_probes_from("192.168.1.0", 24);
+    assert_probes_from("192.168.1.0", 30);
     config.deny_count = 0;
 }
 
@@ -408,7 +407,7 @@ int main(void)
         cmocka_unit_test_setup(a_lan_is_down_if_no_protected_network_is_reachable, clear_router),
         cmocka_unit_test_setup(a_lan_without_an_address_needs_another_way_to_its_hosts, clear_router),
         cmocka_unit_test_setup(probes_use_a_stable_address_on_the_largest_protected_lan, clear_router),
-        cmocka_unit_test_setup(a_loopback_is_preferred_unless_it_may_be_shared_or_split_a_site, clear_router),
+        cmocka_unit_test_setup(a_loopback_is_used_only_without_a_lan_that_has_hosts, clear_router),
         cmocka_unit_test_setup(a_loopback_is_used_only_if_the_acl_lets_it_reach_the_other_sites,
                                clear_router),
         cmocka_unit_test_setup(a_full_report_keeps_connected_and_cleartext_networks_in_any_order,
