@@ -77,13 +77,14 @@ int open_command(struct invocation *in)
     if (runs)
         fprintf(stderr, "gm-agent: cannot open the branch while the agent is running; stop it first\n");
     else if (err == E_EXISTS)
-        fprintf(stderr, "gm-agent: another running instance needs IP forwarding, so the fail-close rules stay in "
- "place; gm-agent open removes them\n");
+        fprintf(stderr,
+                "gm-agent: another running instance needs IP forwarding, so the fail-close rules stay in "
+                "place; gm-agent open removes them\n");
     else if (err != E_OK)
         fprintf(stderr, "gm-agent: cannot remove rules, routes or keys: %s\n", err_text(err));
     else if (stopped)
         printf("gm-agent: THE BRANCH IS OPEN, but the IP forwarding that the agent enabled is disabled "
- "again, except IPv4 for container and VM bridges\n");
+               "again, except IPv4 for container and VM bridges\n");
     else
         printf("gm-agent: THE BRANCH IS OPEN: any traffic that it sends or forwards is in cleartext\n");
     if (runs || err != E_OK)

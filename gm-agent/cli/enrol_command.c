@@ -78,9 +78,8 @@ static void print_start_steps(const struct enrol_job *job, const char *unit, con
             printf("  - At every boot, after the firewall and before the network, block cleartext: "
                    "gm-agent -c %s close\n",
                    job->config_path);
-        /* The running agent may have read a file without close_on_exit. */
         if (runs)
-            puts("  - Restart the agent. Stop it with SIGUSR2, because SIGTERM may let cleartext pass.");
+            puts("  - Restart the agent.");
         else
             printf("  - Start the agent, now and at every boot: gm-agent -c %s\n", job->config_path);
         break;

@@ -97,7 +97,8 @@ static bool apply(const struct request *r)
     else if (manager == SERVICE_MANAGER_OPENRC)
         puts("To apply the setting, restart the agent: rc-service gm-agent restart");
     else
-        puts("To apply the setting, restart the agent: stop it with SIGUSR2, and start it again at once.");
+        puts("To apply the setting, restart the agent: stop it with SIGUSR2 or SIGTERM, and start it again "
+             "at once.");
     return true;
 }
 

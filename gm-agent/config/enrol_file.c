@@ -80,7 +80,7 @@ static void put_datapath(char out[ENROL_CONFIG_MAX], const struct enrol_site *si
         put_wans(out, &site->wan);
         put(out, "; lan = ");
         put_names(out, &site->lan);
-        put(out, "; enable_forwarding = true; close_on_exit = true; exempt_routing = true; ");
+        put(out, "; ");
     }
     if (site->is_dual_stack)
         put(out, "forward_dual_stack = true; ");

@@ -66,8 +66,8 @@ for name in ssh_h1 ssh_h2 sshd logger loopback_logger collector; do netlab_stop 
 netlab_in gm1 ip route delete 192.168.14.0/24
 netlab_in gm1 ip address delete 10.1.99.1/32 dev lo
 check "it names the interfaces" grep -qx 'WAN: wan0; LAN: lan0' "$NETLAB_DIR/enrol.log"
-check "it lists the networks of all internal interfaces" \
-    grep -Pzq 'In the ACL: 192.168.13.0/24.*\nNot encrypted: .*172.20.0.0/24 on mgmt0\n' "$NETLAB_DIR/enrol.log"
+check "it lists the LAN's network" grep -q '^In the ACL: 192.168.13.0/24' "$NETLAB_DIR/enrol.log"
+check "it names the unlisted interface, with the command" grep -qF "gm-agent -c $conf interface lan mgmt0" "$NETLAB_DIR/enrol.log"
 check "it names the network that forwarding makes reachable" grep -q 'can be routed to and from mgmt0: ' "$NETLAB_DIR/enrol.log"
 netlab_in gm1 ip link del mgmt0
 check "it lists the remaining step" grep -q -- "- Start the agent.*gm-agent -c $conf$" "$NETLAB_DIR/enrol.log"

@@ -78,6 +78,8 @@ at 'link add vrrp0 link lan0 type macvlan; address add 192.168.13.254/24 dev vrr
 check "a default route makes an uplink; aliases, guest bridges and macvlans need no entry" writes 'wan = [ "wan0", "wan1" ]; lan = [ "lan0" ];'
 check "so none is named" output_lacks 'Not listed' cat "$out"
 check "the site address is on the LAN, although that is down" grep -F 'site_address = [ "192.168.13.1" ];' "$conf"
+netlab_in wan sysctl -qw net.ipv6.conf.gm1.disable_ipv6=0
+netlab_in gm1 sysctl -qw net.ipv6.conf.wan0.disable_ipv6=0
 netlab_in wan ip address add fe80::1/64 dev gm1 nodad
 netlab_in wan ip route add 10.1.13.2 via inet6 fe80::2 dev gm1
 at 'link delete wan1; address flush dev wan0; address add fe80::2/64 dev wan0 nodad; address add 10.1.13.2/32 dev lo label lo:2'

@@ -115,7 +115,10 @@ check "a new interface would forward" [ "$(booted sysctl -n net.ipv4.conf.defaul
 booted sh -ec 'ip link add inet0 up type veth peer name modem0; ip link set modem0 up
     ip address add 192.168.1.2/24 dev inet0; ip route add default via 192.168.1.1 metric 100'
 check "enrolment names a modem inside the ACL" ends_with 0 '^Warning: the ACL covers the modem at 192.168.1.1/32 on inet0' "$line"
-booted ip link del inet0
+check "listing it restarts the service" ends_with 0 '^Restarted gm-agent' 'gm-agent interface wan inet0'
+check "the agent then uses the list" netlab_wait 10 ends_with 0 'Additional uplink: inet0' 'gm-agent show crypto ipsec sa'
+check "a repetition does not restart it" output_lacks Restarted booted gm-agent interface wan inet0
+booted sh -c 'ip link del inet0; sed -i "s/, .inet0.//" /etc/quorate/gm-agent.conf'
 
 require "the branch reboots" reboot_branch
 check "traffic passes again" netlab_wait 30 pings
