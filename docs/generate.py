@@ -227,7 +227,7 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
   note, kept in the audit log and, for local users, in the history. `act` is an ID of
   32 random hexadecimal digits; requests with the same ID are applied only once.
 - `confirm=true` and `readmit=true` give [consent](../policy/change.md#confirmation). A change that lacks it returns 409 (`confirmation-required` or
-  `readmission-required`) with its `effects`. A dry run instead reports `losses`, or `readmits` with the access in `restores`.
+  `readmission-required`) with its `effects`. A dry run instead reports `losses` and `obstacles`, or `readmits` with the access in `restores`.
 - `previewed=N`, where N is the `revision` of a dry run, returns 409 (`newer-revision`) if the policy has changed since. The change then has
   the effect that the dry run reported, or none. Unlike `If-Match`, it does not affect how the body is merged.
 

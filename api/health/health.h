@@ -164,6 +164,9 @@ void health_add_expected(struct health *health, size_t group, const struct ident
 /* Counts the checks that are switched off for a present member. status is NULL if it has no report. */
 void health_count_silenced(struct health *health, size_t group, const struct member_record *member,
                            const struct member_status *status);
+/* Adds what the probes and interfaces of a present member mean for the start of encryption. status is NULL if it has no report. */
+void health_add_readiness(struct health *health, size_t group, const struct member_record *member,
+                          const struct member_status *status);
 /* Call after all of the group's routers have been added. Until then, its record must remain valid. */
 void health_finish_group(struct health *health, size_t group);
 /* Counts a router once, with the worst of its verdicts. */
@@ -196,6 +199,7 @@ unsigned health_faulty_paths(const struct health *health, uint32_t group_id, con
 
 /* These return NULL if there is no memory. */
 json_t *health_report_json(const struct health *health);
+json_t *health_rollouts_json(const struct health *health);               /* by the name of the group */
 json_t *health_troubles_json(const struct health *health, size_t group); /* the problems of its routers */
 json_t *health_verdict_json(const struct health *health, const struct health_verdict *verdict,
                             const struct addr *address);

@@ -62,6 +62,8 @@ struct rollout {
         uint32_t count;
         char first[80 + HEALTH_REASON_MAX]; /* its name and the reason */
     } forward, back, covered;               /* The last have a routing session that the ACL covers. */
+    /* In receive-only mode, the branches whose probes are lost, have no result yet, or are not exchanged at all. */
+    struct rollout_waiting lost, pending, unprobed, alone;
 };
 
 struct health_group {
@@ -163,7 +165,8 @@ const char *remedy_for_problem(const struct health *health, enum health_cause ca
 json_t *health_problems_json(const struct health *health, enum health_state worst, enum health_state best);
 
 /* paths.c */
-void paths_judge_member(const struct health *health, const struct health_evidence *evidence,
+void paths_judge_member(const struct health *health, enum group_mode mode,
+                        const struct health_evidence *evidence,
                         struct health_verdict *out); /* Replaces the verdict if its site has a worse one. */
 void paths_add_problems(struct health *health, struct health_group *group); /* those that no site covers */
 void paths_check_address(struct health *health, const struct member_record *member,

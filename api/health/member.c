@@ -302,7 +302,7 @@ void health_judge_member(struct health *health, const struct health_terms *terms
         judge_running(health, terms, evidence, heard_ms, out);
     else
         judge_stopped(health, told, out);
-    paths_judge_member(health, evidence, out);
+    paths_judge_member(health, terms->mode, evidence, out);
     paths_check_address(health, member, told);
     judge_attempt(health, evidence, heard_ms, out);
     judge_expiry(health, terms, out);

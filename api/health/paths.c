@@ -50,9 +50,10 @@ static void describe_site(const struct path_site *site, struct health_verdict *o
 }
 
 /* Missing contact outweighs anything that the member reported earlier, unless the member has reported since the map
- * was built. Causes of equal rank stay, because they are more specific. */
-void paths_judge_member(const struct health *health, const struct health_evidence *evidence,
-                        struct health_verdict *out)
+ * was built. Causes of equal rank stay, because they are more specific. In receive-only mode, a faulty path
+ * loses only probes, so it delays the rollout and raises no alarm. */
+void paths_judge_member(const struct health *health, enum group_mode mode,
+                        const struct health_evidence *evidence, struct health_verdict *out)
 {
     const struct member_status *status = evidence->report;
     if (health->paths == NULL || health->paths->faulty_sites == 0 || status == NULL ||
@@ -62,6 +63,9 @@ void paths_judge_member(const struct health *health, const struct health_evidenc
         const struct path_site *site =
             path_map_find(health->paths, evidence->member->group_id, &status->site.addresses[family]);
         if (site == NULL || site->fault == SITE_FAULT_NONE)
+            continue;
+        const bool is_path_fault = site->fault == SITE_FAULT_BROKEN || site->fault == SITE_FAULT_LIMITED;
+        if (is_path_fault && mode == GROUP_MODE_RECEIVE_ONLY)
             continue;
         struct health_verdict found = *out;
         describe_site(site, &found);
@@ -159,7 +163,7 @@ void paths_add_problems(struct health *health, struct health_group *group)
                 continue;
             if (path->state == PATH_ACCEPTED)
                 group->silenced.paths++;
-            else if (!path->is_attributed)
+            else if (!path->is_attributed && group->rollout.mode != GROUP_MODE_RECEIVE_ONLY)
                 add_path(health, group, to, path);
         }
     }

@@ -1,10 +1,38 @@
-/* rollout.c - decides which changes of a group's mode would lose traffic. The note that names the next step and the
- * refusals of "ksctl policy mode" both come from find_obstacle, so they agree. */
+/* rollout.c - decides which changes of a group's mode would lose traffic. The note that names the next step, the
+ * refusals of "ksctl policy mode" and those of server/policy/policy_gate.h all come from find_obstacle, so they agree. */
 #include "api/health/health_internal.h"
 #include "api/view/view.h"
 #include "storage/group_setting.h"
 
-enum { OBSTACLE_MAX = 400 };
+enum { OBSTACLE_MAX = 480 };
+
+/* Sites that cannot be checked come last, so that nobody confirms the step while the others' results are open. */
+static const char *find_probe_obstacle(const struct rollout *rollout, char out[OBSTACLE_MAX])
+{
+    static const char by_hand[] = "; no probe can verify it, so the step needs confirmation";
+    const struct {
+        const struct rollout_waiting *branches;
+        const char *action, *advice;
+    } steps[] = {
+        {&rollout->lost, "repair the path to", "; check its routes, its MTU and filters on IP protocol 50"},
+        {&rollout->pending, "wait for probes to reach",
+         "; that normally takes less than a minute, and ksctl path FROM TO explains a longer wait"},
+        {&rollout->unprobed, "check that ESP reaches", by_hand},
+        {&rollout->alone, "check that ESP reaches", by_hand},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+        const struct rollout_waiting *branches = steps[i].branches;
+        char more[32] = "";
+        if (branches->count == 0)
+            continue;
+        if (branches->count > 1)
+            snprintf(more, sizeof(more), " and %u more", branches->count - 1);
+        snprintf(out, OBSTACLE_MAX, "%s branch %s%s%s", steps[i].action, branches->first, more,
+                 steps[i].advice);
+        return out;
+    }
+    return nullptr;
+}
 
 /* Returns what must happen before the group changes to that mode, or NULL. A lower mode protects more. */
 static const char *find_obstacle(const struct health_group *group, enum group_mode to, char out[OBSTACLE_MAX])
@@ -26,7 +54,7 @@ static const char *find_obstacle(const struct health_group *group, enum group_mo
     else if (to != GROUP_MODE_PASSIVE && rollout->mode != GROUP_MODE_PASSIVE)
         snprintf(out, OBSTACLE_MAX, "run ksctl policy mode %s passive", group->name);
     else
-        return NULL;
+        return find_probe_obstacle(rollout, out);
     return out;
 }
 
@@ -54,7 +82,7 @@ void rollout_add_notes(struct health *health, const struct health_group *group)
         health, group->name, WARNING_ROLLOUT_REQUIREMENTS,
         next == GROUP_MODE_PASSIVE
             ? json_string("before passive mode, every site needs an agent, as do key server and management "
-                          "hosts inside the ACL, and the WAN must carry ESP (IP protocol 50)")
+                          "hosts inside the ACL; the sites' probes check that the WAN carries ESP")
             : json_sprintf("test with ksctl path FROM TO; if traffic is lost, go back with ksctl policy mode "
                            "%s receive-only",
                            group->name));
@@ -82,4 +110,16 @@ json_t *rollout_json(const struct health_group *group)
                      obstacle_json(group, GROUP_MODE_RECEIVE_ONLY), "passive",
                      obstacle_json(group, GROUP_MODE_PASSIVE), "encrypt",
                      obstacle_json(group, GROUP_MODE_ENCRYPT));
+}
+
+json_t *health_rollouts_json(const struct health *health)
+{
+    json_t *all = json_object();
+    for (size_t i = 1; i <= health->group_count; i++) {
+        if (json_object_set_new(all, health->groups[i].name, rollout_json(&health->groups[i])) != 0) {
+            json_decref(all);
+            return nullptr;
+        }
+    }
+    return all;
 }

@@ -9,7 +9,7 @@ void health_count_silenced(struct health *health, size_t group, const struct mem
     if (!is_reported(health, &member->endpoint.addr))
         return;
     g->silenced.acks += config->ack == KEK_ACK_NONE && !member->protocol.gikev2;
-    /* Other members would send no probes anyway. */
+    /* Other members would send no probes anyway. In receive-only mode, the note about the rollout names them. */
     const bool can_probe = status != NULL && status->site.host_name[0] != '\0' &&
                            status->datapath != REPORT_DATAPATH_NONE &&
                            status->mode != GROUP_MODE_RECEIVE_ONLY;

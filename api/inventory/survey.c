@@ -187,3 +187,19 @@ void survey_close(struct survey *s)
     free(s->lans);
     free(s->cas);
 }
+
+json_t *survey_rollouts(const struct api_options *server)
+{
+    struct store_txn *txn = nullptr;
+    struct survey survey = {};
+    json_t *rollouts = nullptr;
+    struct health *health = health_open(server, nullptr);
+    if (health != nullptr && store_begin_read(server->store, &txn) == E_OK) {
+        if (survey_init(&survey, txn, health, nullptr) == E_OK)
+            rollouts = health_rollouts_json(health);
+        store_abort(txn);
+    }
+    survey_close(&survey);
+    health_free(health);
+    return rollouts;
+}

@@ -33,6 +33,8 @@ err_t survey_init(struct survey *survey, struct store_txn *txn, struct health *h
 /* The same, but reads only the groups and leaves the set of routers empty. */
 err_t survey_init_groups(struct survey *survey, struct store_txn *txn, struct health *health);
 void survey_close(struct survey *survey);
+/* Returns each group's "rollout" object of /v1/health by the group's name, or NULL after an error. Any thread may call it. */
+json_t *survey_rollouts(const struct api_options *server);
 
 enum router_origin { ORIGIN_PROVISIONED, ORIGIN_ENROLLED, ORIGIN_POLICY };
 

@@ -74,6 +74,7 @@ static err_t add_member(struct survey *s, struct member_rows *rows, const struct
     standing_record(s, router, &standing);
     const struct member_status *status = standing.build != NULL ? &report.status : NULL;
     health_count_silenced(s->health, rows->group, member, status);
+    health_add_readiness(s->health, rows->group, member, status);
     err_t err = verified_sites_add(s, router, rows->group, status, &verdict);
     if (err != E_OK || member->path == NULL || only != NULL)
         return err;

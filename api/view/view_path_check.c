@@ -16,6 +16,7 @@ struct direction {
     /* What the receiving routers have answered: */
     bool is_key_known, has_key, can_record;
     unsigned longest;
+    bool is_receive_only; /* Only the probes are encrypted. */
     enum outcome outcome;
     json_t *detail, *remedy;
 };
@@ -81,10 +82,9 @@ static void judge_unsent(struct direction *d)
         return;
     const enum path_sending sending = d->sender != NULL ? d->sender->sending : SENDING_UNABLE;
     if (sending == SENDING_UNPROTECTED)
-        conclude(
-            d, UNVERIFIED,
-            json_sprintf("%s sent no probes, because its ACL or mode would not encrypt them", d->from_name),
-            json_string("run 'gm-agent trace' on that router for the traffic in question"));
+        conclude(d, UNVERIFIED,
+                 json_sprintf("%s sent no probes, because its ACL would not encrypt them", d->from_name),
+                 json_string("run 'gm-agent trace' on that router for the traffic in question"));
     else if (sending == SENDING_NO_UPLINK)
         conclude(d, UNVERIFIED,
                  json_sprintf("%s sent no probes, because its route does not lead through an uplink",
@@ -138,7 +138,8 @@ static struct direction judge(const struct path_check *check, size_t side, bool 
 {
     const struct check_router *sender = path_check_sender(&check->ends[side]);
     struct direction d = {&check->ends[side], &check->ends[1 - side],
-                          .sender = sender != NULL ? &sender->result : NULL};
+                          .sender = sender != NULL ? &sender->result : NULL,
+                          .is_receive_only = check->mode == GROUP_MODE_RECEIVE_ONLY};
     const bool is_one_of_several =
         d.from->router_count > 1 && sender != NULL && d.sender->sending == SENDING_YES;
     identity_format(is_one_of_several ? &sender->identity : &d.from->branch, d.from_name);
@@ -152,10 +153,7 @@ static struct direction judge(const struct path_check *check, size_t side, bool 
         d.can_record |= result->sending != SENDING_UNABLE;
         d.longest = MAX(d.longest, result->longest);
     }
-    if (check->mode == GROUP_MODE_RECEIVE_ONLY)
-        conclude(&d, CLEARTEXT, json_string("the group is in receive-only mode, so agents send cleartext"),
-                 json_string("run ksctl status for the next step of the rollout"));
-    else if (d.from->acl == CHECK_ACL_NONE)
+    if (d.from->acl == CHECK_ACL_NONE)
         conclude(&d, CLEARTEXT, json_string("the ACL does not encrypt this traffic"),
                  json_string("permit it in the group's ACL; see 'ksctl show crypto gdoi ks acl'"));
     else if (d.from->obstacle != CHECK_READY)
@@ -186,13 +184,13 @@ static json_t *direction_json(const struct direction *d)
     static const char *const states[] = {"works", "unverified", "limited", "unverified", "broken", "pending"};
     static const char *const shares[] = {"unknown", "none", "part", "all"};
     const bool arrives = d->outcome == WORKS || d->outcome == LIMITED;
-    return json_pack("{s:s, s:s, s:s, s:o, s:s, s:o?, s:o?, s:o, s:o?}", "from", d->from_name, "to",
-                     d->to_name, "acl", shares[d->from->acl], "protected",
-                     answer_json(d->from->acl == CHECK_ACL_ALL, d->outcome == CLEARTEXT), "state",
-                     states[d->outcome], "largest_packet", arrives ? json_integer(d->longest) : NULL,
-                     "full_size",
-                     d->sender != NULL && d->sender->sent != 0 ? json_integer(d->sender->sent) : NULL,
-                     "detail", d->detail, "remedy", d->remedy);
+    return json_pack(
+        "{s:s, s:s, s:s, s:o, s:s, s:o?, s:o?, s:o, s:o?}", "from", d->from_name, "to", d->to_name, "acl",
+        shares[d->from->acl], "protected",
+        answer_json(d->from->acl == CHECK_ACL_ALL, d->outcome == CLEARTEXT || d->is_receive_only), "state",
+        states[d->outcome], "largest_packet", arrives ? json_integer(d->longest) : NULL, "full_size",
+        d->sender != NULL && d->sender->sent != 0 ? json_integer(d->sender->sent) : NULL, "detail", d->detail,
+        "remedy", d->remedy);
 }
 
 static json_t *end_json(const struct check_end *end)
@@ -216,10 +214,15 @@ static json_t *summary_json(const struct path_check *check, const struct directi
 {
     static const char *const titles[] = {NULL,     "Not verified", "Size limit", "Not protected",
                                          "Broken", "Running"};
+    static const char *const modes[] = {
+        [GROUP_MODE_ENCRYPT] = "",
+        [GROUP_MODE_PASSIVE] = " The group is in passive mode, so cleartext is accepted too.",
+        [GROUP_MODE_RECEIVE_ONLY] = " The group is in receive-only mode, so hosts still send cleartext."};
     bool is_partial = false, is_elsewhere = false;
     if (worst->outcome != WORKS)
         return worst->detail != NULL
-                   ? json_sprintf("%s: %s.", titles[worst->outcome], json_string_value(worst->detail))
+                   ? json_sprintf("%s: %s.%s", titles[worst->outcome], json_string_value(worst->detail),
+                                  worst->is_receive_only ? modes[check->mode] : "")
                    : NULL;
     for (const struct check_end *end = check->ends; end < check->ends + 2; end++) {
         const struct prefix lan = site_address_lan(&end->probe);
@@ -229,8 +232,7 @@ static json_t *summary_json(const struct path_check *check, const struct directi
     return json_sprintf(
         "Encrypted packets arrive in both directions.%s%s%s",
         is_partial ? " The ACL leaves some protocols, ports or hosts of this pair in cleartext." : "",
-        check->mode == GROUP_MODE_PASSIVE ? " The group is in passive mode, so cleartext is accepted too."
-                                          : "",
+        modes[check->mode],
         is_elsewhere ? " A named host is not on the probed LAN, so the route to its network was not tested."
                      : "");
 }

@@ -33,13 +33,14 @@ const coverageView = ({ groups, complete, loses_protection: losesProtection }) =
  * @param {Outcome} outcome
  */
 export function outcomeView(outcome) {
-    const { coverage, changes, findings, warnings, restores = [], rekeys = [], evictions = [] } = outcome, out = shutOut(outcome), unlisted = outcome.count - changes.length;
+    const { coverage, changes, findings, warnings, restores = [], obstacles = [], rekeys = [], evictions = [] } = outcome, out = shutOut(outcome), unlisted = outcome.count - changes.length;
     return h('div.outcome',
         h('ul.plain',
             coverageView(coverage),
             h('li', out > 0 ? mark('bad', h('b', `${branchCount(out)} would lose access.`)) : mark('none', 'No registered branch loses access.'),
                 evictions.length > 0 && shortList(evictions.map((e) =>
                     mark('bad', `${e.group} evicts ${e.member}`, !e.registered && ' (an earlier registration that still holds keys)', `: ${e.why}`)))),
+            obstacles.map((line) => h('li', { 'data-obstacle': '' }, mark('bad', h('b', 'Not ready to encrypt, so traffic could be lost:'), ` ${line}`))),
             restores.map((line) => h('li', mark('warn', `Restores access: ${line}`))),
             findings.length > 0 && h('li', findingsView(findings)),
             warnings.filter((w) => w.code !== 'protection-lost').map((w) => h('li', mark('warn', `${w.group}: ${w.text}`))),
@@ -53,7 +54,8 @@ export function outcomeView(outcome) {
  * The query parameters with which the server accepts the effects that the user has seen and confirmed.
  * @param {Outcome} outcome
  */
-export const consentQuery = (outcome) => `&confirm=${outcome.coverage.loses_protection}&readmit=${Boolean(outcome.restores?.length)}`;
+export const consentQuery = (outcome) =>
+    `&confirm=${outcome.coverage.loses_protection || Boolean(outcome.obstacles)}&readmit=${Boolean(outcome.restores?.length)}`;
 
 /**
  * Returns undefined if a click is enough.
@@ -61,5 +63,5 @@ export const consentQuery = (outcome) => `&confirm=${outcome.coverage.loses_prot
  */
 export function confirmationText(outcome) {
     const out = shutOut(outcome), access = outcome.restores?.length ? 'restore' : out > 0 && String(out);
-    return [access, outcome.coverage.loses_protection && 'unencrypted'].filter(Boolean).join(' ') || undefined;
+    return [access, outcome.coverage.loses_protection && 'unencrypted', outcome.obstacles && 'unverified'].filter(Boolean).join(' ') || undefined;
 }

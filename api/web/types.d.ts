@@ -66,7 +66,7 @@ export interface Coverage {
     groups: { group: string; accepts_cleartext: boolean; drops_cleartext: boolean; stops: Traffic[]; starts: Traffic[]; one_way: Traffic[] }[];
 }
 export interface Outcome {
-    revision: number; count: number; changes: string[]; findings: string[]; restores?: string[]; coverage: Coverage;
+    revision: number; count: number; changes: string[]; findings: string[]; restores?: string[]; obstacles?: string[]; coverage: Coverage;
     warnings: { group: string; code: string; text: string }[]; evictions?: { group: string; member: string; registered: boolean; why: string }[];
     members_shut_out: Record<string, number>; rekeys?: { group: string; octets: number; fragments: number; members_unable: number }[];
 }

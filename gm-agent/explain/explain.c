@@ -192,7 +192,7 @@ static void show_esp(const struct step_context *c)
         return;
     }
     if (gm_keys_mode(&c->agent->keys) == GROUP_MODE_RECEIVE_ONLY) {
-        describe(c, EXPLAIN_OPEN, "not tested: in receive-only mode, all traffic leaves in cleartext");
+        describe(c, EXPLAIN_OPEN, "not tested: in receive-only mode, the hosts' traffic leaves in cleartext");
         return;
     }
     describe(c, EXPLAIN_OPEN,

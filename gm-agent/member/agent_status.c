@@ -137,7 +137,7 @@ void agent_datapath_state(const struct agent *agent, struct datapath_state *out)
         if (time.withheld)
             continue;
         out->in_lead_us[out->in_count] = time.lead_us;
-        /* In receive-only mode, the member cannot send time notices, and accepts cleartext anyway. */
+        /* In receive-only mode, the member accepts cleartext, so a late packet is no risk. */
         out->in_lag_us[out->in_count] =
             out->direction == DATAPATH_RECEIVE_ONLY ? DATAPATH_LAG_ENDLESS : time.lag_us;
         out->in_until_ms[out->in_count] = keys->teks.entries[i].keep_until_ms;

@@ -9,8 +9,6 @@ const char *status_why_no_path_probes(const struct agent *agent)
         return "datapath.path_probes is false";
     if (agent->keys.registered && !agent->reports.supported)
         return "this key server plans no path probes; to test a path, list a remote host in datapath.probe";
-    if (gm_keys_mode(&agent->keys) == GROUP_MODE_RECEIVE_ONLY)
-        return "path probes do not run in receive-only mode";
     return "the key server has assigned no neighbours to probe";
 }
 

@@ -41,7 +41,7 @@ bool router_probe_prepare(const struct probe_path *path, struct probe *probe, ui
     /* If a routing rule gives the hosts another uplink, the probe would say nothing about their path. */
     const bool is_diverted = hosts != own && is_uplink(path->topology, hosts) &&
                              (path->topology->uplink_table_count > 1 || own == 0);
-    if (!probe->is_notice && policy_interpret(path->rules, packet, POLICY_SENT).action != POLICY_PROTECT)
+    if (!probe->is_notice && !policy_protects_probe(path->rules, packet))
         *result = SENDING_UNPROTECTED;
     else if (path->plaintext_mtu == 0 || (is_diverted && !probe->is_notice))
         *result = SENDING_UNABLE;

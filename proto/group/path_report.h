@@ -30,7 +30,7 @@ enum path_reception : uint8_t {
 /* Whether a member sends probes to another site. */
 enum path_sending : uint8_t {
     SENDING_YES,         /* Also if it has no route, or its own firewall drops them: that path is broken. */
-    SENDING_UNPROTECTED, /* Its ACL or mode would not encrypt them. */
+    SENDING_UNPROTECTED, /* Its ACL would not encrypt them. */
     SENDING_NO_UPLINK,   /* The route leads through a LAN, as on a standby router. */
     SENDING_UNABLE,      /* It has no key, data path or source address, or cannot record probes. */
 };

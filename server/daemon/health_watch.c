@@ -16,6 +16,14 @@ static void on_evaluated(void *argument)
     watch->running = false;
 }
 
+const struct api_options *server_health_options(void *context)
+{
+    struct server *server = context;
+    server->watch.options.store =
+        cluster_store(server->cluster); /* The API may have opened before the cluster. */
+    return &server->watch.options;
+}
+
 void server_health_watch_tick(struct server *server)
 {
     struct health_watch *watch = &server->watch;
@@ -24,7 +32,7 @@ void server_health_watch_tick(struct server *server)
         return;
     if (watch->log == NULL)
         watch->log = problem_log_open();
-    watch->options.store = cluster_store(server->cluster); /* The API may have opened before the cluster. */
+    server_health_options(server);
     watch->started_ms = now_ms;
     watch->running = watch->log != NULL && server_offload(server, evaluate, on_evaluated, watch) == E_OK;
 }

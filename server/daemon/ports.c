@@ -186,6 +186,7 @@ err_t server_core_open(struct server *server)
                                              .is_connected = port_is_connected,
                                              .peer_verdict = port_peer_verdict,
                                              .store = port_store,
+                                             .api_options = server_health_options,
                                              .certificate_met_read = port_certificate_met_read,
                                              .certificate_met_write = port_certificate_met_write,
                                              .refused_read = port_refused_read,

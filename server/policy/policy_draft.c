@@ -114,6 +114,7 @@ void policy_draft_free(struct policy_draft *draft)
     json_decref(draft->findings);
     json_decref(draft->coverage);
     json_decref(draft->losses);
+    json_decref(draft->obstacles);
     json_decref(draft->description);
     if (draft->is_large && ports->offload != NULL &&
         ports->offload(ports->context, free_documents, free, draft) == E_OK)

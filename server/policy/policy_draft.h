@@ -21,7 +21,7 @@ struct policy_base {
 
 /* What the author allows a change to do (policy_gate.h). */
 struct policy_consent {
-    bool confirm; /* It may lose protection. */
+    bool confirm; /* It may lose protection, or start encryption despite an obstacle. */
     bool readmit; /* It may restore withdrawn access. */
 };
 
@@ -45,6 +45,7 @@ enum draft_outcome {
     DRAFT_OLD_BASE,    /* Its base is too old to tell whether it restores or keeps withdrawn access. */
     DRAFT_READMITS,    /* It would restore withdrawn access without consent. */
     DRAFT_UNCONFIRMED, /* It would lose protection without consent. */
+    DRAFT_PREMATURE,   /* It would start encryption despite an obstacle, without consent. */
     DRAFT_FORBIDDEN,   /* result.why names a section that the author may not change. */
     DRAFT_INVALID,     /* result.why says why the cluster cannot adopt it. */
     DRAFT_FAILED,      /* The server could not evaluate it; see result.err. */
@@ -63,6 +64,7 @@ struct policy_draft {
     char *omitted_names; /* for an excerpt: the names that the other keys authorize, space-separated */
     struct policy_history history; /* set by policy_draft_open_history */
     struct maker_copy *maker_copy; /* owns history.maker */
+    const struct api_options *api; /* for the branches' health; NULL if the core has none */
 
     /* The source of the edit (policy_pipeline.h) sets these. */
     struct policy *document;
@@ -81,11 +83,14 @@ struct policy_draft {
     bool readmits;                /* Some of that admits a peer that is excluded now. */
     json_t *coverage;             /* the effect on traffic (api/view/view_coverage.h) */
     json_t *losses;               /* the losses of protection that need consent, in words */
+    json_t *obstacles;            /* what must be done before a group starts to encrypt, in words; or NULL */
     json_t *findings;             /* warnings for the author; the source may add its own first */
     json_t *description;          /* for a request: the body of the reply */
     struct policy_audit audit;    /* the records to commit with the revision */
     enum draft_outcome outcome;
     struct policy_result result;
+    const struct group_config *starting[GROUP_MAX]; /* the proposed groups that leave receive-only mode */
+    size_t starting_count;
 
     bool is_large;             /* The draft's steps run in separate turns of the event loop. */
     policy_step_fn work, next; /* of the running step */

@@ -2,10 +2,12 @@
 
 #include <stdlib.h>
 
+#include "api/inventory/survey.h"
 #include "api/view/view.h"
 #include "api/view/view_coverage.h"
 #include "api/view/view_doc.h"
 #include "cluster/state/ks_rows.h"
+#include "storage/group_setting.h"
 
 static bool is_exempt(const struct policy_draft *draft)
 {
@@ -82,6 +84,43 @@ static json_t *list_losses(const struct policy_draft *draft)
     return losses;
 }
 
+/* ---- the start of encryption ---- */
+
+bool policy_gate_prepare_obstacles(struct policy_draft *draft)
+{
+    const struct core_ports *ports = &draft->core->ports;
+    if (is_exempt(draft) || ports->api_options == nullptr || !draft->proposed->has_groups)
+        return false;
+    for (size_t i = 0; i < draft->proposed->group_count && draft->starting_count < GROUP_MAX; i++) {
+        const struct group_config *to = &draft->proposed->groups[i];
+        const struct group_config *from = policy_find_group(draft->current, &to->identity);
+        if (from != nullptr && from->mode == GROUP_MODE_RECEIVE_ONLY && to->mode != from->mode &&
+            may_have_had_members(draft, from))
+            draft->starting[draft->starting_count++] = to;
+    }
+    if (draft->starting_count == 0)
+        return false;
+    draft->api = ports->api_options(ports->context);
+    draft->is_large = true; /* The survey reads every branch. */
+    return true;
+}
+
+void policy_gate_find_obstacles(struct policy_draft *draft)
+{
+    json_t *rollouts = survey_rollouts(draft->api);
+    draft->obstacles = rollouts != nullptr ? json_array() : nullptr;
+    for (size_t i = 0; i < draft->starting_count; i++) {
+        const struct group_config *to = draft->starting[i];
+        const char *name = policy_find_group(draft->current, &to->identity)->name;
+        const json_t *required = json_object_get(json_object_get(rollouts, name), "required_before");
+        const char *step = json_string_value(json_object_get(required, setting_word("mode", to->mode)));
+        if (step != nullptr)
+            draft->obstacles = view_append(draft->obstacles, json_sprintf("group %s: first %s", name, step));
+    }
+    json_decref(rollouts);
+    policy_draft_require(draft, draft->obstacles != nullptr ? E_OK : E_NO_MEMORY, DRAFT_FAILED);
+}
+
 /* ---- the decision ---- */
 
 bool policy_gate_check(struct policy_draft *draft)
@@ -98,6 +137,8 @@ bool policy_gate_check(struct policy_draft *draft)
         return policy_draft_require(draft, E_REFUSED, DRAFT_READMITS);
     if (json_array_size(draft->losses) > 0 && !draft->author.consent.confirm)
         return policy_draft_require(draft, E_REFUSED, DRAFT_UNCONFIRMED);
+    if (json_array_size(draft->obstacles) > 0 && !draft->author.consent.confirm)
+        return policy_draft_require(draft, E_REFUSED, DRAFT_PREMATURE);
     return true;
 }
 
@@ -105,7 +146,11 @@ json_t *policy_gate_effects(const struct policy_draft *draft)
 {
     if (draft->outcome == DRAFT_READMITS)
         return view_doc_changes(draft->restores);
-    return draft->outcome == DRAFT_UNCONFIRMED ? json_deep_copy(draft->losses) : NULL;
+    if (draft->outcome != DRAFT_UNCONFIRMED && draft->outcome != DRAFT_PREMATURE)
+        return NULL;
+    json_t *effects = json_deep_copy(draft->losses);
+    json_array_extend(effects, draft->obstacles); /* One consent covers both lists. */
+    return effects;
 }
 
 void policy_gate_reply(struct reply *reply, enum draft_outcome outcome, json_t *effects)
@@ -116,8 +161,9 @@ void policy_gate_reply(struct reply *reply, enum draft_outcome outcome, json_t *
             "The change restores access that was withdrawn, and was not applied. To allow that, add "
             "--readmit (in the API, readmit=true)");
     else
-        reply_problem(reply, PROBLEM_CONFIRMATION_REQUIRED,
-                      "The change reduces protection, and was not applied. To confirm it, add --yes (in the "
-                      "API, confirm=true)");
+        reply_problem(
+            reply, PROBLEM_CONFIRMATION_REQUIRED,
+            "The change %s, and was not applied. To confirm it, add --yes (in the API, confirm=true)",
+            outcome == DRAFT_PREMATURE ? "starts encryption that could lose traffic" : "reduces protection");
     reply_add(reply, "effects", json_deep_copy(effects)); /* The reply goes to another thread. */
 }

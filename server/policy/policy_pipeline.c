@@ -260,13 +260,21 @@ static void pass_gate(struct policy_draft *draft)
         (draft->dry_run ? finish_dry_run : propose)(draft);
 }
 
+static void find_rollout_obstacles(struct policy_draft *draft)
+{
+    if (policy_gate_prepare_obstacles(draft))
+        policy_draft_step(draft, policy_gate_find_obstacles, pass_gate);
+    else
+        pass_gate(draft);
+}
+
 static void find_restored_access(struct policy_draft *draft)
 {
     if (policy_gate_needs_history(draft)) {
         policy_draft_open_history(draft);
-        policy_draft_step(draft, policy_gate_find_restored, pass_gate);
+        policy_draft_step(draft, policy_gate_find_restored, find_rollout_obstacles);
     } else {
-        pass_gate(draft);
+        find_rollout_obstacles(draft);
     }
 }
 

@@ -9,7 +9,8 @@
  *              differently, they conflict. CRLs never do: the newest one of each issuer is kept.
  *   validate   The base must be recent enough, and the result must not exceed the author's role.
  *   compare    The differences from the current policy are listed, with their effect on traffic.
- *   gate       A loss of protection or restored access needs the author's consent (policy_gate.h).
+ *   gate       A loss of protection, restored access or a premature start of encryption needs the author's
+ *              consent (policy_gate.h).
  *   propose    cluster/policy/policy_propose.h checks the result against the cluster's state, and commits
  *              it as one revision unless another was committed first. A dry run only makes the check.
  *   report     The change goes to the log and the audit log (policy_report.h).

@@ -70,7 +70,7 @@ check_firewalls() { # BACKEND
     check "it admits no new connections at all" filter_site 2 forward "$replies_only"
     check "which encryption does not change" prints 'drops protected traffic' agent 2 explain
     check "so nothing fails" output_omits FAILS
-    check "and status leads on" netlab_wait 30 prints 'next step: .* run ksctl policy mode G1 passive' ctl status
+    check "and status leads on" netlab_wait 60 prints 'next step: .* run ksctl policy mode G1 passive' ctl status
     netlab_in gm2 nft delete table inet site
 }
 

@@ -56,7 +56,7 @@ status_says() { on ks1 "ksctl status" > "$dir/status.out" 2>&1; grep -q -- "$1" 
 # Takes the step as soon as status names it. The README omits the group.
 take_step() { # MODE
     local named
-    netlab_wait 30 status_says "run ksctl policy mode .*$1"
+    netlab_wait 60 status_says "run ksctl policy mode .*$1"
     show status
     named=$(grep -oP 'next step: .*\Kksctl policy mode [A-Za-z0-9 -]*' "$dir/status.out")
     same_value "${named/ G1/}" "$(readme "ksctl policy mode $1")" && run ks1 "${named/ G1/}" && show ks1

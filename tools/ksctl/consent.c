@@ -28,7 +28,7 @@ bool consent_ask(const struct ksctl *k, const json_t *problem, struct consent *c
         return false;
     render_strings(stderr, readmits ? "Restores access: " : "  ", value_at(problem, "effects"));
     *given = confirm_ask(stderr, readmits ? "This change restores access. Apply it?"
-                                          : "This change reduces protection. Apply it?");
+                                          : "This change can lose protection or traffic. Apply it?");
     return *given;
 }
 

@@ -5,7 +5,7 @@
 #include "tools/ksctl/ksctl.h"
 
 struct consent {
-    bool confirm; /* The change may reduce protection. */
+    bool confirm; /* The change may reduce protection, or start encryption despite an obstacle. */
     bool readmit; /* It may restore withdrawn access. */
 };
 

@@ -119,14 +119,26 @@ static bool transport_matches(const struct policy_entry *e, const struct ip_pack
            policy_qualifies(e->icmp_type, e->replies_only, packet);
 }
 
+static bool matches(const struct policy_entry *e, const struct ip_packet *packet)
+{
+    return within(&e->match.src, &packet->src) && within(&e->match.dst, &packet->dst) &&
+           (e->match.protocol == 0 || e->match.protocol == packet->protocol) && transport_matches(e, packet);
+}
+
+bool policy_protects_probe(const struct policy_list *list, const struct ip_packet *probe)
+{
+    for (const struct policy_entry *e = list->entries; e < list->entries + list->count; e++)
+        if ((e->action == POLICY_PROTECT || (e->paths & POLICY_SENT) != 0) && matches(e, probe))
+            return e->action == POLICY_PROTECT;
+    return false;
+}
+
 struct policy_verdict policy_interpret(const struct policy_list *list, const struct ip_packet *packet,
                                        enum policy_path path)
 {
     for (size_t i = 0; i < list->count; i++) {
         const struct policy_entry *e = &list->entries[i];
-        if ((e->paths & path) != 0 && within(&e->match.src, &packet->src) &&
-            within(&e->match.dst, &packet->dst) &&
-            (e->match.protocol == 0 || e->match.protocol == packet->protocol) && transport_matches(e, packet))
+        if ((e->paths & path) != 0 && matches(e, packet))
             return (struct policy_verdict){e->action, (uint16_t)i};
     }
     return (struct policy_verdict){POLICY_NONE, POLICY_ENTRY_MAX};

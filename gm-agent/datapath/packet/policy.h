@@ -147,6 +147,8 @@ bool policy_acl_has_family(const struct selector *entries, size_t count, uint8_t
 bool policy_blocks_rest(const struct policy_list *list, uint8_t family);
 /* Checks an entry's qualifiers. A packet without contents counts as a reply, and has no ICMPv6 type. */
 bool policy_qualifies(uint8_t icmp_type, bool replies_only, const struct ip_packet *packet);
+/* Whether the router encrypts this probe of its own. It does so in receive-only mode too. */
+bool policy_protects_probe(const struct policy_list *list, const struct ip_packet *probe);
 /* path is a single path. */
 struct policy_verdict policy_interpret(const struct policy_list *list, const struct ip_packet *packet,
                                        enum policy_path path);

@@ -52,6 +52,14 @@ void nft_rules_begin_probe(struct nft_batch *b, const char *chain)
     nft_compare(b, NFT_REG_1, true, probe_magic, PROBE_MAGIC_LEN);
 }
 
+void nft_rules_mark_probe(struct nft_batch *b, const struct datapath_state *state)
+{
+    if (state->direction != DATAPATH_RECEIVE_ONLY)
+        return;
+    nft_immediate(b, NFT_REG_1, &(uint32_t){XFRM_PLAN_PROBE_MARK}, sizeof(uint32_t));
+    nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
+}
+
 void nft_rules_drop(struct nft_batch *b, enum nft_counter_id counter)
 {
     nft_count(b, nft_counter_name(counter));

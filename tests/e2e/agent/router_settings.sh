@@ -64,6 +64,7 @@ check "explain shows the mode" explains 'mode is receive-only'
 
 check "the sites reach each other" netlab_wait 5 reaches 2
 netlab_start ping h1 ping -i 0.05 192.168.14.10
+check "their probes arrive" netlab_wait 60 netlab_ksctl 1 policy mode passive --dry-run
 check "passive mode is applied" edit 's/receive-only/passive/'
 check "both members report it" netlab_wait 30 modes_are passive passive
 check "they now encrypt" cut_off 3

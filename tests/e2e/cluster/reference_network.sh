@@ -79,6 +79,7 @@ require "the other branches register" branches_have_keys
 check "health shows the rollout" all_have receive-only
 check "the sites communicate in receive-only mode" sites_communicate
 expect_site_outages # An agent is closed from its start until it has registered.
+check "the sites' probes arrive" netlab_wait 90 ks policy mode passive --dry-run
 require "the group becomes passive" edit_policy s/receive-only/passive/
 check "every member follows" all_have passive
 netlab_start wire wan "$FLOWS" watch

@@ -171,6 +171,13 @@ await check('a mode change and the deletion of a group require confirmation', as
     await difference('stops').getByText('10.2.0.0/16').waitFor();
     await apply('unencrypted');
 });
+await check('starting encryption before the branches are verified requires confirmation', async () => {
+    assert.ok((await colleague('/v1/policy/groups/G1?confirm=true', 'PATCH', { mode: 'receive-only' })).ok);
+    await editDraft(({ groups: [group] }) => { group.mode = 'passive'; });
+    await page.locator('main [data-obstacle]', { hasText: 'group G1: first wait for branch' }).waitFor();
+    await apply('unverified');
+    assert.equal((await read('/v1/policy')).groups[0].mode, 'passive');
+});
 await check('a return to the encrypt mode warns that cleartext is dropped', async () => {
     assert.ok((await colleague('/v1/policy/groups/G1?confirm=true', 'PATCH', { mode: 'passive' })).ok);
     await page.goto(`${url}/#/`);

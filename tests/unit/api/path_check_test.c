@@ -188,7 +188,8 @@ static void the_verdict_follows_the_evidence(void **state)
         {.sending = SENDING_NO_UPLINK, .expected = "\"ok\":null"},
         {.obstacle = CHECK_OLD_AGENT, .expected = "upgrade gm-agent"},
         {.mode = GROUP_MODE_RECEIVE_ONLY, .expected = "\"acl\":\"all\",\"protected\":false"},
-        {.mode = GROUP_MODE_RECEIVE_ONLY, .expected = "run ksctl status"},
+        {.mode = GROUP_MODE_RECEIVE_ONLY, .expected = "Broken: no probe"},
+        {.mode = GROUP_MODE_RECEIVE_ONLY, .longest = FULL, .expected = "hosts still send cleartext"},
         {.mode = GROUP_MODE_PASSIVE, .longest = FULL, .expected = "cleartext is accepted"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {

@@ -43,7 +43,7 @@ static enum path_sending sending_to(const struct host *host, const struct addr *
     agent_datapath_state(&host->agent, &state);
     if (!host->keys.has_out || source->family == 0)
         return SENDING_UNABLE;
-    for (size_t i = 0; i < state.selector_count && state.direction != DATAPATH_RECEIVE_ONLY; i++) {
+    for (size_t i = 0; i < state.selector_count; i++) {
         const struct selector *entry = &state.selectors[i];
         if ((prefix_has(&entry->src, source) && prefix_has(&entry->dst, peer)) ||
             (prefix_has(&entry->dst, source) && prefix_has(&entry->src, peer)))

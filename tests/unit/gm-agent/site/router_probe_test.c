@@ -80,6 +80,20 @@ static void a_probe_is_sent_only_on_the_protected_path_of_the_hosts(void **state
     assert_int_equal(prepare(&path, &(struct probe){.len = PROBE_LEN_MIN}), SENDING_UNPROTECTED);
 }
 
+static void the_first_matching_entry_decides_in_receive_only_mode(void **)
+{
+    const struct probe_path path = usual_path();
+    const struct policy_entry permit = {acl, POLICY_PROTECT, POLICY_OF_GROUP, .paths = 0};
+    const struct policy_entry deny = {acl, POLICY_CLEAR, POLICY_OF_GROUP, .paths = POLICY_ANY_PATH};
+    rules.count = 2;
+    rules.entries[0] = permit;
+    rules.entries[1] = deny;
+    assert_int_equal(prepare(&path, &(struct probe){}), SENT);
+    rules.entries[0] = deny;
+    rules.entries[1] = permit;
+    assert_int_equal(prepare(&path, &(struct probe){}), SENDING_UNPROTECTED);
+}
+
 static void a_full_size_probe_has_the_lowest_known_mtu(void **state)
 {
     (void)state;
@@ -128,6 +142,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_probe_is_sent_only_on_the_protected_path_of_the_hosts, setup),
+        cmocka_unit_test_setup(the_first_matching_entry_decides_in_receive_only_mode, setup),
         cmocka_unit_test_setup(a_full_size_probe_has_the_lowest_known_mtu, setup),
         cmocka_unit_test_setup(the_hosts_route_is_that_of_the_other_half_of_the_lan, setup),
         cmocka_unit_test_setup(an_echo_request_comes_from_the_lan_even_if_it_is_not_protected, setup),

@@ -117,10 +117,13 @@ static void in_migration_clear_packets_are_taken_too(void **state)
     assert_int_equal(plan.policy_count, 5);
     assert_int_equal(find(XFRM_POLICY_OUT, 3)->action, XFRM_PROTECT);
     assert_true(find(XFRM_POLICY_FWD, 0)->optional);
+    const size_t passive_count = plan.policy_count;
     f.state.direction = DATAPATH_RECEIVE_ONLY;
     make();
-    assert_int_equal(plan.policy_count, 4);
-    assert_null(find(XFRM_POLICY_OUT, 3)); /* it sends in clear */
+    assert_int_equal(plan.policy_count, passive_count);
+    for (const struct xfrm_policy *p = plan.policies; p < plan.policies + plan.policy_count; p++)
+        if (p->dir == XFRM_POLICY_OUT) /* Only probes are encrypted. */
+            assert_int_equal(p->action == XFRM_PROTECT, p->mark == XFRM_PLAN_PROBE_MARK);
     assert_true(find(XFRM_POLICY_FWD, 0)->optional);
 }
 
