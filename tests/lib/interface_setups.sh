@@ -11,7 +11,8 @@ draw_interface_dimensions() {
     dimension=121 draw shared none none none none bare routed
     # A failover needs a second WAN address, and leaves the first uplink down.
     ! is routing failover || return 0
-    dimension=122 draw addressing none none none none unnumbered
+    # On an interface without an IPv4 address, the kernel's loose reverse path filter is strict.
+    is reverse-path loose || dimension=122 draw addressing none none unnumbered
     dimension=123 draw names none none none none none none none none none swapped
 }
 
