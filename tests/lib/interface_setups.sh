@@ -83,9 +83,9 @@ judge_stopped() {
 
 reports_swap() { said=$(agent status json 2>&1); read_verdict "$said"; [[ $state == failed && $said == *wan0* ]]; }
 judge_swapped() {
-    local said state cause reason
-    leaks_nothing || return
+    local said state cause reason result=0
+    leaks_nothing || { result=1; leaks_after_repair; }
     ! said=$(agent -t 2>&1) && [[ $said == *wan0* ]] || complain "gm-agent -t does not report the swapped names: $said" || return
     is state 'boot|reboot|killed' || netlab_wait $health_deadline_s reports_swap || complain "the status does not report the swapped names: $said" || return
-    ask leaks
+    ask leaks && return $result
 }
