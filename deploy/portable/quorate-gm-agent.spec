@@ -5,8 +5,8 @@ Version: %{upstream}
 Release: %{stamp}
 Summary: GETVPN group member for Linux
 License: GPL-3.0-only AND Apache-2.0 AND LGPL-2.1-or-later AND MIT AND ISC AND BSD-2-Clause AND BSD-3-Clause
-Requires(pre): /usr/sbin/useradd
-Requires(post,preun): /usr/bin/nsenter /usr/bin/setpriv
+Requires(pre): /usr/sbin/useradd /usr/bin/awk /usr/bin/grep /usr/bin/sed
+Requires(pre,post,preun): /usr/bin/nsenter /usr/bin/setpriv
 
 # rpm 4.20 can run scriptlets in an empty network namespace, where the agent would not find the router's interfaces and rules.
 %global enter_host_network [ ! -d /run/systemd/system ] || [ /proc/1/ns/net -ef /proc/self/ns/net ] || exec nsenter --target 1 --net /bin/sh "$0" "$@"
@@ -22,6 +22,9 @@ cp -a "%{stage}/." "%{buildroot}"
 mkdir "%{buildroot}/etc/quorate"
 
 %pre
+%{enter_host_network}
+if [ "$1" -gt 1 ]; then set -- upgrade; else set -- install; fi
+@preinst@
 id quorate-gm > /dev/null 2>&1 ||
     useradd --system --user-group --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin quorate-gm
 

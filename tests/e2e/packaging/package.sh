@@ -137,12 +137,11 @@ echo '# mine' >> "$tree/etc/default/ksd"
 
 upgrade() { repack "$tree/deb" && quiet inside sh -c 'dpkg -i --force-confdef --force-confold /deb/*-next.deb'; }
 upgrade_agent() { quiet inside sh -c 'dpkg -i /deb/quorate-gm-agent_*.deb'; }
-installed=$(inside dpkg-query -W -f '${Version}' quorate-gm-agent)
-pose_as quorate-gm-agent 0.4.0+debian12
-check "an agent of 0.4.0 is not upgraded" eval '! upgrade_agent'
-check "and the package says what to do" grep -q 'cannot upgrade from 0.4.0.*Install 0.7.0 first' "$dir/steps.log"
-pose_as quorate-gm-agent 0.5.0~portable
-check "an agent of 0.5.0 is upgraded" eval "upgrade_agent && inside dpkg-query -W quorate-gm-agent | grep -qF $installed"
+mv "$tree/usr/sbin/gm-agent" "$dir/gm-agent"
+printf '#!/bin/sh\n[ "$1" = --version ] && echo gm-agent 0.6.0\n' | install /dev/stdin "$tree/usr/sbin/gm-agent"
+check "an agent of 0.6.0 is not upgraded" eval '! upgrade_agent'
+check "and the package says what to do" grep -q 'cannot upgrade from 0.6.0.*Install 0.7.0 first' "$dir/steps.log"
+mv "$dir/gm-agent" "$tree/usr/sbin/gm-agent"
 users=$(grep ^quorate "$tree/etc/passwd")
 check "an upgrade" upgrade
 check "keeps the user and group IDs" same_value "$(grep ^quorate "$tree/etc/passwd")" "$users"

@@ -50,7 +50,8 @@ package() {
     local dir=$work/package$1 script
     install -Ds "$4" "$dir/usr/sbin/gm-agent"
     install -Dm 644 -t "$dir/lib/systemd/system" "$3"/deploy/systemd/gm-agent*.service
-    for script in postinst prerm postrm; do install -D "$3/deploy/debian/quorate-gm-agent.$script" "$dir/DEBIAN/$script"; done
+    for script in "$3"/deploy/debian/quorate-gm-agent.{pre,post}*; do install -D "$script" "$dir/DEBIAN/${script##*.}"; done
+    [ ! -e "$dir/DEBIAN/preinst" ] || sed -i "/^#UPGRADE_CHECK#$/r $3/deploy/debian/upgrade-check.sh" "$dir/DEBIAN/preinst"
     printf '%s\n' 'Package: quorate-gm-agent' "Version: $2" 'Architecture: amd64' 'Maintainer: Quorate' 'Description: test' > "$dir/DEBIAN/control"
     dpkg-deb -Znone -b "$dir" "$tree/suite/$1.deb" > /dev/null
 }

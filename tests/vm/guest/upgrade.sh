@@ -16,9 +16,8 @@ uses_xfrm() { agent "$1" show crypto gdoi | grep 'works (xfrm)'; }
 healthy() { agent "$1" status | awk '{ print } /^State: *healthy/ { found = 1 } END { exit !found }'; }
 
 # These are the steps of the package's postinst and of the unit.
-may_restart() { agent "$1" -t > /tmp/report 2>&1 && not grep '^upgrade warning:' /tmp/report; }
 upgrade() { # SITE
-    check "site $1: the new version has no objection to the restart" may_restart "$1"
+    check "site $1: the new version accepts the configuration" agent "$1" -t
     netlab_stop "gm$1" USR2
     check "site $1: traffic flows for RestartSec without an agent" await_rounds 40
     run_agent gm-agent "$1"

@@ -22,42 +22,68 @@ start_release() { # BACKEND
     check "$label: it carries traffic" netlab_wait 15 pings 1 2
 }
 
-# No check of this version prints "upgrade warning:", so a private mount replaces the program that postinst calls.
-configure_with_warning() {
-    printf '#!/bin/sh\necho "upgrade warning: a session would be cut"\n' | install /dev/stdin /tmp/warning-agent
-    unshare -m sh -c 'mount --bind /tmp/warning-agent /usr/sbin/gm-agent && sh /postinst configure 1' > /tmp/dpkg.out 2>&1
-}
 is_held() { grep "gm-agent.service: $1" /tmp/dpkg.out && grep 'then run: systemctl restart gm-agent.service' /tmp/dpkg.out; } # REASON
 hold_restart() {
     local before
     before=$(main_pid)
+    check "$label: the package is unpacked" dpkg --unpack /suite/new.deb
     echo 'no_such_setting = true;' >> /etc/quorate/gm-agent.conf
-    check "$label: the package is upgraded with a configuration that it rejects" install_package new
+    check "$label: and configured with a file that it rejects" sh -c 'dpkg --configure quorate-gm-agent > /tmp/dpkg.out 2>&1'
     check "$label: it holds the restart, and says how to proceed" is_held 'the new version cannot check'
     check "$label: it names the setting" grep no_such_setting /tmp/dpkg.out
     sed -i /no_such_setting/d /etc/quorate/gm-agent.conf
-    check "$label: the package is configured while the agent's check warns" configure_with_warning
-    check "$label: that holds the restart too" is_held 'upgrade warning: a session would be cut'
     check "$label: the new boot unit runs" systemctl restart gm-agent-closed
     check "$label: the release still carries traffic" pings 1 2
     check "$label: in the same process" [ "$(main_pid)" = "$before" ]
 }
 
+lost_none_of_host() { each_answered "$NETLAB_DIR/host.log" 1000; }
 replace_under_traffic() { # PACKAGE
     rm -f "$NETLAB_DIR"/{host,router}.log
     netlab_capture wire wan gm1
-    ping_start host 1 2 1000 0.01
+    netlab_start host h1 ping -i 0.01 -p "${payload:?}" "$(host 2)"
     netlab_start router gm1 ping -q -i 0.01 -p "${payload:?}" -I 192.168.13.1 "$(host 2)"
     check "$label: package $1 is installed" install_package "$1"
     check "$label: its agent registers" netlab_wait 15 runs_installed_program
     check "$label: and carries the traffic of hosts and router" netlab_wait 10 both_ping
     check "$label: hosts were sending throughout" not ping_ended host
     netlab_stop router
-    wait "$(< "$NETLAB_DIR/host.pid")"
+    netlab_wait 60 grep 'icmp_seq=1000 ' "$NETLAB_DIR/host.log"
+    netlab_stop host INT
     netlab_stop wire INT
     echo "# $(grep transmitted "$NETLAB_DIR/host.log")"
     check "$label: the capture has their ESP" [ "$(esp_packets wire 1 2)" -gt 500 ]
     check "$label: and no cleartext" not grep -qaF 'SECRET!!' "$NETLAB_DIR/wire.pcap"
+}
+
+# The host of site 1 gets a second address, in a VLAN that the release treats as local.
+upgrade_with_unlisted_vlan() {
+    local before
+    modprobe 8021q
+    at gm1 'link add vlan50 link lan0 up type vlan id 50; address add 192.168.50.1/24 dev vlan50'
+    at h1 'link add vlan50 link eth0 up type vlan id 50; address add 192.168.50.10/24 dev vlan50'
+    at h1 'route add default via 192.168.50.1 table 50; rule add from 192.168.50.10 lookup 50'
+    at wan 'route add 192.168.50.0/24 via 10.1.13.2'
+    check "$label: the release carries the VLAN's traffic" netlab_wait 15 reach h2 192.168.50.10
+    before=$(main_pid)
+    check "$label: the upgrade stops" not install_package new
+    check "$label: it names the VLAN" grep '192.168.50.0/24 on vlan50' /tmp/dpkg.out
+    check "$label: the release is still installed" [ "$(dpkg-query -W -f '${db:Status-Abbrev}${Version}' quorate-gm-agent)" = 'ii 1' ]
+    check "$label: and runs in the same process" [ "$(main_pid)" = "$before" ]
+    systemctl stop gm-agent
+    check "$label: it also stops while the unit is stopped" not install_package new
+    systemctl start gm-agent
+    check "$label: the release registers again" netlab_wait 15 registered
+    check "$label: the command for a LAN runs" sh -ec "$(grep -A 1 'If vlan50 is a LAN' /tmp/dpkg.out | tail -n 1)"
+    netlab_start vlan h2 ping -i 0.05 192.168.50.10
+    replace_under_traffic new
+    netlab_stop vlan INT
+    check "$label: no packet was lost" lost_none_of_host
+    check "$label: nor in the VLAN" each_answered "$NETLAB_DIR/vlan.log" 100
+    check "$label: which is still reachable" reach h2 192.168.50.10
+    check "$label: the package is removed" dpkg_in_site -r quorate-gm-agent
+    sed -i 's/, "vlan50"//' /etc/quorate/gm-agent.conf
+    at gm1 'link del vlan50'
 }
 
 compare_with_clean_start() {
@@ -79,7 +105,7 @@ for label in xfrm user; do
     start_release $label
     [ $label = xfrm ] || hold_restart
     replace_under_traffic new
-    [ $label = user ] || check "$label: no packet was lost" grep -q ' 1000 received' "$NETLAB_DIR/host.log"
+    [ $label = user ] || check "$label: no packet was lost" lost_none_of_host
     if [ "$QUORATE_LONG" = 1 ]; then
         compare_with_clean_start
         replace_under_traffic previous
@@ -88,6 +114,10 @@ for label in xfrm user; do
     check "$label: the package is removed" dpkg_in_site -r quorate-gm-agent
     check "$label: and leaves nothing" [ -z "$(left; at gm1 'rule show protocol 84' | grep '^84')" ]
 done
+
+label='xfrm with an unlisted VLAN'
+start_release xfrm
+upgrade_with_unlisted_vlan
 
 uses() { gm-agent show crypto gdoi | grep "works ($1)" && registered && pings 1 2 1; }
 modem_route() { at gm1 "route $1 default via 198.51.100.1 metric 700"; }
@@ -106,7 +136,7 @@ label='auto with xfrm'
 start_release auto
 check "$label: the release uses xfrm" uses xfrm
 replace_under_traffic new
-check "$label: no packet was lost" grep -q ' 1000 received' "$NETLAB_DIR/host.log"
+check "$label: no packet was lost" lost_none_of_host
 modem_route add
 cold_start
 check "$label: the site keeps xfrm, also with a further default route" netlab_wait 15 uses xfrm
