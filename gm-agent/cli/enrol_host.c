@@ -66,7 +66,7 @@ static bool find_uplinks(struct enrol_job *job)
         fits = enrol_names_add(&site->wan, site->device);
     for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
          link++)
-        if (fits && needs_entry(link) && is_uplink(job, link, is_unnumbered_wanted))
+        if (fits && is_unlisted(link) && is_uplink(job, link, is_unnumbered_wanted))
             fits = enrol_names_add(&site->wan, link->name);
     return fits;
 }

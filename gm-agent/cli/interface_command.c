@@ -7,6 +7,7 @@
 #include "gm-agent/cli/service_unit.h"
 #include "gm-agent/config/config_edit.h"
 #include "gm-agent/daemon/status_client.h"
+#include "gm-agent/site/router.h"
 
 static const char *const settings[] = {[GM_ROLE_LAN] = "lan", [GM_ROLE_WAN] = "wan"};
 static const char *const nouns[] = {[GM_ROLE_LAN] = "LAN", [GM_ROLE_WAN] = "uplink"};
@@ -19,6 +20,18 @@ struct request {
 };
 
 #define refuse(error, ...) (snprintf((error)->message, sizeof((error)->message), __VA_ARGS__), E_CONFIG)
+
+/* The topology omits most unlisted interfaces, so the name replaces the LANs. */
+static bool is_in_other_vrf(const struct gm_datapath_config *datapath, const char *name)
+{
+    static struct topology topology;
+    struct gm_datapath_config trial = *datapath;
+    snprintf(trial.lan[0], sizeof(trial.lan[0]), "%s", name);
+    trial.lan_count = 1;
+    router_read_topology(&topology, &trial);
+    const struct topology_link *link = topology_find(&topology, name);
+    return link != nullptr && topology.vrf_known && link->vrf_index != topology.vrf_index;
+}
 
 static err_t check(const struct request *r, const struct gm_datapath_config *datapath,
                    struct conf_error *error)
@@ -36,6 +49,8 @@ static err_t check(const struct request *r, const struct gm_datapath_config *dat
         return refuse(error, "%s", fault);
     if (strcmp(r->name, datapath->tun) == 0)
         return refuse(error, "it is the agent's own device");
+    if (is_in_other_vrf(datapath, r->name))
+        return refuse(error, "it is not in the VRF of the uplinks; select its instance with -i NAME");
     if (r->previous == opposite && counts[opposite] == 1)
         return refuse(error, "it is the only %s; list another one first, or edit the file", nouns[opposite]);
     if (counts[r->role] == limit)
