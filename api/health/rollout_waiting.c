@@ -57,6 +57,9 @@ static const char *why_unprobed(const struct group_config *config, const struct 
         return "its probes are switched off, or its agent is 0.7.0 or older";
     if (site_lacks_address(&status->site, 0) || site_lacks_address(&status->site, 1))
         return "it has no site address inside the ACL";
+    for (size_t i = 0; i < status->paths.report.count; i++)
+        if (status->paths.report.observations[i].sending == SENDING_UNPROTECTED)
+            return "the ACL does not encrypt its probes to another site";
     return nullptr;
 }
 

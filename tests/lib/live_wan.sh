@@ -82,7 +82,7 @@ live_wan() { # BACKEND
     check "and is healthy" netlab_wait 60 ctl status
     check "the first token warns about a live WAN" prints 'cut off.*policy mode G1 receive-only.*enable-encryption.md' ctl enrol command 10.1.13.2
     check "the command in the warning works" prints 'mode receive-only, was' ctl policy mode G1 receive-only
-    check "status says what that means" prints '^Status: healthy; traffic is not encrypted yet.*every site needs an agent.*management hosts.*carry ESP' ctl status
+    check "status says what that means" prints '^Status: healthy; traffic is not encrypted yet.*every site needs an agent.*management hosts.*carries ESP' ctl status
     check "passive mode waits for the enrolment" waits_for passive 'wait for branch 10.1.13.2 .it has not enrolled.*branch remove'
 
     add_site 1 "$1"

@@ -181,7 +181,7 @@ const struct command cluster_commands[] = {
     {"reload [--yes] [--readmit]",
      "Reload this key server's configuration file\n"
      "Waits for the outcome, and fails with the reason if the file is rejected.\n"
-     "  --yes       confirm a loss of protection, and do not ask\n"
+     "  --yes       confirm a loss of protection or traffic, and do not ask\n"
      "  --readmit   allow the file to restore access that was withdrawn",
      "reload --yes", .run = reload, .message = "Configuration reloaded"},
     {"cluster check",

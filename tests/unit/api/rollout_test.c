@@ -73,6 +73,8 @@ static void a_branch_without_probes_needs_confirmation(void **)
     expect_obstacle(&status, "no other site sends probes");
     site.is_ambiguous = true;
     expect_obstacle(&status, "same site address");
+    status.paths.report = (struct path_report){1, .observations = {{.sending = SENDING_UNPROTECTED}}};
+    expect_obstacle(&status, "does not encrypt its probes");
     status.site.is_probing = false;
     expect_obstacle(&status, "0.7.0 or older); no probe can verify it");
     record.config.path_probes = GROUP_PROBES_OFF;
