@@ -54,9 +54,8 @@ static void read_agent(void)
     struct conf_error error = {0};
     const struct enrol_site site = {.member = addr_v4(10, 1, 30, 1),
                                     .backend = "auto",
-                                    .wan = "wan0",
-                                    .lan = {"lan0"},
-                                    .lan_count = 1,
+                                    .wan = {{"wan0"}, 1},
+                                    .lan = {{"lan0"}, 1},
                                     .token_id = "0123456789abcdef"};
     require(mkdtemp(directory) != NULL, "agent settings", directory);
     snprintf(path, sizeof(path), "%s/gm-agent.conf", directory);
