@@ -8,6 +8,7 @@
 #include "gm-agent/datapath/guard/guard.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/datapath/policy_build.h"
+#include "gm-agent/datapath/xfrm/xfrm_source.h"
 
 enum { CLOSE_TRIES = 3, SWEEP_STEP_MAX = 1 << 16 };
 
@@ -26,7 +27,7 @@ static bool user_backend_runs(struct netlink_socket *route, const struct gm_data
 
 /* Without a snapshot, the guard treats every unlisted interface as an uplink, which is safe. */
 static err_t install(struct guard *guard, struct netlink_socket *route,
-                     const struct gm_datapath_config *config, struct datapath_state state)
+                     const struct gm_datapath_config *config, struct datapath_state state, bool expects_xfrm)
 {
     struct inputs *in = calloc(1, sizeof(*in));
     bool changed;
@@ -45,12 +46,15 @@ static err_t install(struct guard *guard, struct netlink_socket *route,
         continue;
     if (why != NULL)
         event(DATAPATH_ERROR, "guard", why);
+    if (err == E_OK && route != NULL && expects_xfrm && xfrm_source_at_boot(route, config, &state) != E_OK)
+        event(DATAPATH_ERROR, "xfrm",
+              "sockets that connect before the agent starts do not get the site address");
     free(in);
     return err;
 }
 
 err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed,
-                 bool agent_answers)
+                 bool agent_answers, bool expects_xfrm)
 {
     struct netlink_socket *route = NULL;
     err_t err = E_IO;
@@ -64,7 +68,7 @@ err_t boot_close(const struct gm_datapath_config *config, const struct datapath_
             backend_traits(closed->backend)->outlives_agent && datapath_xfrm_has_policy(config);
         err = guard_open(config, has_policy, &guard);
         if (err == E_OK && !(agent_runs && guard_is_inherited(guard)))
-            err = install(guard, route, config, *closed);
+            err = install(guard, route, config, *closed, expects_xfrm);
         guard_free(guard);
     }
     netlink_socket_close(route);

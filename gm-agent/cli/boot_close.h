@@ -10,8 +10,9 @@
 #include "gm-agent/datapath/datapath.h"
 
 /* Replaces an existing table unless a running agent maintains it; agent_answers says that its status socket is
- * open. Does nothing with fail_close = false or without a data path. Returns the errors of guard_apply. */
+ * open. With expects_xfrm, it also gives early sockets the site address.
+ * Does nothing with fail_close = false or without a data path. Returns the errors of guard_apply. */
 err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed,
-                 bool agent_answers);
+                 bool agent_answers, bool expects_xfrm);
 
 #endif

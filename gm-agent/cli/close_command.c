@@ -39,8 +39,12 @@ static int close_branch(const char *config_path)
     exemptions_derive(&exemptions, &addresses, &learned);
     exemptions_fill_state(&exemptions, &config, &learned, &closed);
     closed_marker_set(config_path, &config.datapath, MARKER_OF_CLOSE);
-    err_t err = boot_close(&config.datapath, &closed,
-                           config.status_socket[0] != '\0' && status_answered(config.status_socket));
+    const bool expects_xfrm =
+        config.datapath.backend == GM_BACKEND_XFRM ||
+        (config.datapath.backend == GM_BACKEND_AUTO && state_file_history(&config) == GM_HISTORY_XFRM);
+    err_t err =
+        boot_close(&config.datapath, &closed,
+                   config.status_socket[0] != '\0' && status_answered(config.status_socket), expects_xfrm);
     gm_config_close(&config);
     if (err == E_OK && forwarding_restore(config_path))
         printf("gm-agent: forwarding, which an earlier failure had disabled, is enabled again\n");

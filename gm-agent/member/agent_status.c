@@ -122,6 +122,7 @@ void agent_datapath_state(const struct agent *agent, struct datapath_state *out)
         .selectors = has_policy ? keys->selectors : NULL,
         .selector_count = has_policy ? keys->selector_count : 0,
         .direction = has_policy ? (enum datapath_direction)gm_keys_mode(keys) : config->direction,
+        .group_is_receive_only = has_policy && keys->group_mode == GROUP_MODE_RECEIVE_ONLY,
         .clock = agent->time.clock,
         .out = outbound != NULL ? &outbound->tek : NULL,
         .out_until_ms = outbound != NULL ? outbound->expires_ms : 0,

@@ -18,7 +18,9 @@ bool router_has_device(const char *name)
 static bool lacks_uplink(const struct gm_datapath_config *config, enum gm_backend backend,
                          const struct topology *topology, char out[ROUTER_TEXT_MAX])
 {
-    bool there = false, needs_address = backend == GM_BACKEND_XFRM && config->address.family == 0;
+    const bool needs_address = backend == GM_BACKEND_XFRM && config->address.family == 0 &&
+                               topology_borrowed_ipv4(topology, config) == nullptr;
+    bool there = false;
     for (size_t i = 0; i < 1 + config->more_wan_count; i++) {
         const char *name = gm_config_wan(config, i);
         if (!router_has_device(name))

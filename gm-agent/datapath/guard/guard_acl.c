@@ -10,6 +10,7 @@
 
 #include "gm-agent/datapath/guard/guard_parts.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
+#include "gm-agent/datapath/packet/ip_fields.h"
 
 enum { QUOTE_AT = 8, IP6_NEXT_HEADER_AT = 6, DST_PORT_AT = 2 };
 
@@ -131,7 +132,7 @@ void guard_acl_accept_early(struct nft_batch *b, const struct guard_input *in, c
     for (size_t i = 0; i < count; i++)
         nft_compare(b, NFT_REG_1, false, &bytes[i], 1);
     if (outbound)
-        guard_match_not_icmp(b);
+        guard_match_no_inner_packet(b, in);
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
@@ -195,6 +196,8 @@ static void add_unless_from_host(struct nft_batch *b, const char *chain, const s
         nft_rule_begin(b, chain);
         nft_match_transport(b, IPPROTO_UDP);
         nft_match_port(b, DST_PORT_AT, BFD_ECHO_PORT);
+        nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, is_ipv6(b) ? IP6_AT_HOPS : IP4_AT_TTL, 1, NFT_REG_1);
+        nft_compare(b, NFT_REG_1, true, &(uint8_t){UINT8_MAX - 1}, 1); /* BFD sends with a TTL of 255. */
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
     nft_rule_always(b, chain, otherwise.verdict, otherwise.target);
@@ -280,10 +283,12 @@ static void load_quoted(struct nft_batch *b, enum nft_field field, uint32_t len,
     nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, QUOTE_AT + offsets[is_ipv6(b)][field], len, reg);
 }
 
-void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
-                      struct nft_action action)
+/* Creates a chain that applies the list to the packet inside an ICMP error or a PIM Register message. Both have a
+ * header of QUOTE_AT bytes. */
+static void add_inner_chain(struct nft_batch *b, const char *name, const struct guard_policy *policy,
+                            struct nft_action action)
 {
-    struct nft_acl acl = {"quoted", action, return_it, .denies_rest = true, .load = load_quoted};
+    struct nft_acl acl = {name, action, return_it, .denies_rest = true, .load = load_quoted};
     nft_chain_new(b, acl.chain, NULL);
     for (size_t i = 0; i < policy->rules.count; i++) {
         const struct policy_entry *entry = &policy->rules.entries[i];
@@ -295,6 +300,23 @@ void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard
             nft_acl_add(b, &acl, &match);
     }
     nft_acl_write(b, &acl);
+}
+
+void guard_acl_registered(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
+                          struct nft_action action)
+{
+    constexpr uint8_t pim2_register = 0x21; /* The version and the type (RFC 7761 4.9.3). */
+    add_inner_chain(b, "registered", policy, action);
+    nft_rule_begin(b, chain);
+    nft_match_transport(b, IPPROTO_PIM);
+    nft_match_transport_byte(b, 0, UINT8_MAX, pim2_register);
+    nft_rule_finish(b, NFT_JUMP, "registered");
+}
+
+void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
+                      struct nft_action action)
+{
+    add_inner_chain(b, "quoted", policy, action);
     nft_rule_begin(b, chain);
     if (is_ipv6(b)) {
         nft_match_transport(b, IPPROTO_ICMPV6);
@@ -305,5 +327,5 @@ void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard
         nft_compare(b, NFT_REG_1, false, &(uint8_t){ICMP_ECHO}, 1);
         nft_compare(b, NFT_REG_1, false, &(uint8_t){ICMP_ECHOREPLY}, 1);
     }
-    nft_rule_finish(b, NFT_JUMP, acl.chain);
+    nft_rule_finish(b, NFT_JUMP, "quoted");
 }

@@ -21,7 +21,7 @@ bool guard_reassembles(const struct nft_batch *b, const struct guard_input *in);
 /* Creates the chain that guard_acl_check needs. */
 void guard_acl_create(struct nft_batch *b, const struct guard_input *in);
 /* Appends a rule that accepts a packet if its destination (outbound) or source differs from that of every permit entry
- * in the first byte. Outbound ICMP is left out, because it may quote a protected packet. Appends nothing if the
+ * in the first byte. Outbound packets that may contain a protected one are left out. Appends nothing if the
  * ACL is too wide, the member is closed, or the backend is "user". */
 void guard_acl_accept_early(struct nft_batch *b, const struct guard_input *in, const char *chain,
                             bool outbound);
@@ -37,5 +37,8 @@ void guard_acl_check_egress(struct nft_batch *b, const char *chain, const struct
 /* Appends a rule that gives ICMP errors the action if they quote a protected packet. Once per table. */
 void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
                       struct nft_action action);
+/* The same for PIM Register messages. */
+void guard_acl_registered(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
+                          struct nft_action action);
 
 #endif

@@ -105,14 +105,16 @@ void guard_match_esp(struct nft_batch *b, bool equal)
     nft_compare(b, NFT_REG_1, equal, &esp, sizeof(esp));
 }
 
-void guard_match_not_icmp(struct nft_batch *b)
+void guard_match_no_inner_packet(struct nft_batch *b, const struct guard_input *in)
 {
     if (guard_family(b) == AF_INET) { /* The kernel evaluates this form inline. */
         nft_match_protocol(b, IPPROTO_ICMP, false);
-        return;
+    } else {
+        nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
+        nft_compare(b, NFT_REG_1, false, &(uint8_t){IPPROTO_ICMPV6}, 1);
     }
-    nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, false, &(uint8_t){IPPROTO_ICMPV6}, 1);
+    if (guard_protects_multicast(b, in))
+        nft_compare(b, NFT_REG_1, false, &(uint8_t){IPPROTO_PIM}, 1);
 }
 
 void guard_match_not_syn(struct nft_batch *b)
@@ -139,7 +141,8 @@ void guard_match_unless_lan(struct nft_batch *b, const struct guard_input *in, u
     if (or_tun)
         nft_match_loaded_device(b, in->config->tun, false);
     for (size_t i = 0; i < in->config->lan_count && i < COMPARED_LANS_MAX; i++)
-        nft_match_loaded_device(b, in->config->lan[i], false);
+        if (topology_trusts_lan(in->topology, in->config->lan[i]))
+            nft_match_loaded_device(b, in->config->lan[i], false);
 }
 
 void guard_accept_ipsec(struct nft_batch *b, const struct guard_input *in, const char *chain, bool outbound)

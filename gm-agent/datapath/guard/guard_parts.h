@@ -38,7 +38,8 @@ void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const cha
 void guard_match_network(struct nft_batch *b, const struct prefix *network, bool destination);
 void guard_accept_devices(struct nft_batch *b, const char *chain, uint32_t key, const char *set);
 void guard_match_esp(struct nft_batch *b, bool equal);
-void guard_match_not_icmp(struct nft_batch *b);
+/* Excludes ICMP and, if multicast is protected, PIM. */
+void guard_match_no_inner_packet(struct nft_batch *b, const struct guard_input *in);
 void guard_match_not_syn(struct nft_batch *b);
 /* In postrouting, only a routed packet has an input interface. */
 void guard_match_input(struct nft_batch *b, bool present);
@@ -94,10 +95,12 @@ bool guard_source_create(struct nft_batch *b, const struct guard_input *in);
 /* Appends the check to a postrouting chain that no source NAT precedes. */
 void guard_source_check(struct nft_batch *b, const struct guard_input *in, const char *chain);
 
-/* guard_unrouted.c */
+/* guard_decrypted.c */
 
-/* Appends the check to a chain of the forward hook, if the router can need it. */
-void guard_unrouted_check(struct nft_batch *b, const struct guard_input *in, const char *chain);
+/* Appends to a chain of the forward hook, where the kernel has decided whether to encrypt. */
+void guard_decrypted_forward(struct nft_batch *b, const struct guard_input *in, const char *chain);
+/* Appends to a postrouting chain that follows the queues in which the user backend encrypts. */
+void guard_decrypted_after_nat(struct nft_batch *b, const struct guard_input *in, const char *chain);
 
 /* guard_outbound.c */
 

@@ -19,6 +19,7 @@ void guard_policy_init(struct guard_policy *out, const struct datapath_state *st
     for (size_t i = 0; i < state->rules->count; i++)
         policy_list_add(&out->rules, &state->rules->entries[i]);
     out->acl_count = state->direction != DATAPATH_RECEIVE_ONLY ? state->selector_count : 0;
+    out->keeps_encrypted = state->selector_count != 0 && !state->group_is_receive_only;
     out->unattended = (state->closed && !state->steers_own) || state->awaits_backend;
     out->kernel_encrypts = state->backend != GM_BACKEND_USER;
     out->closed = state->closed;

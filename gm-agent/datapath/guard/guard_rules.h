@@ -8,7 +8,6 @@
  *   unbound, escaping      Before that, drop the router's own packets that only a LAN address would protect.
  *   transit, to_router     Forward and input hooks. Through "forwarded" and "received", they apply the list to
  *                          cleartext from outside.
- *   returning, private     Forward hook. Drop decrypted packets that NAT and a missing route send to a provider.
  *   multicast_in           Prerouting hook. The same for multicast, before the user back end decrypts any.
  *   hairpin                Postrouting hook. The same for packets that are routed back into their bridge.
  *   steer_in, steer_own    For the user back end in a VRF, where routing rules cannot tell the interfaces
@@ -26,6 +25,7 @@
 struct guard_policy {
     struct policy_list rules;
     size_t acl_count; /* Entries of the group's or the last known ACL; 0 in receive-only mode. */
+    bool keeps_encrypted; /* A decrypted packet may not leave through an uplink in cleartext. */
     bool closed, ipv6_closed;
     bool unattended; /* No back end gives the router's own packets a LAN source address yet. */
     bool kernel_encrypts;

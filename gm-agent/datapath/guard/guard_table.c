@@ -27,9 +27,10 @@ void guard_table_owned_name(const struct gm_datapath_config *config, const char 
 const char *guard_table_counter(unsigned reason)
 {
     static const char *const names[GUARD_DROP_COUNT] = {
-        [GUARD_DROP_CLOSED] = "drop_closed", [GUARD_DROP_ROUTE] = "drop_route",
-        [GUARD_DROP_NAT] = "drop_nat",       [GUARD_DROP_SOURCE] = "drop_source",
-        [GUARD_DROP_QUOTED] = "drop_quoted", [GUARD_DROP_INBOUND] = "drop_inbound",
+        [GUARD_DROP_CLOSED] = "drop_closed",     [GUARD_DROP_ROUTE] = "drop_route",
+        [GUARD_DROP_NAT] = "drop_nat",           [GUARD_DROP_SOURCE] = "drop_source",
+        [GUARD_DROP_QUOTED] = "drop_quoted",     [GUARD_DROP_INBOUND] = "drop_inbound",
+        [GUARD_DROP_REGISTER] = "drop_register",
     };
     return names[reason];
 }

@@ -93,18 +93,12 @@ static void skip_bound_sockets(struct rule_list *list, const struct local_source
     rule_list_add(list, &jump);
 }
 
-/* These exemptions name an uplink's address, which the resolver and the NTP client get only from the normal routes. */
-static bool is_for_registration(const struct policy_entry *entry)
-{
-    return entry->origin == POLICY_OF_DNS || entry->origin == POLICY_OF_NTP;
-}
-
 /* Only an exemption for any source address and port can apply to an unbound socket. */
 static void add_exemption(struct rule_list *list, const struct local_source *way,
                           const struct policy_entry *exemption, const struct selector *permit)
 {
     struct selector entry = exemption->match;
-    if (is_for_registration(exemption))
+    if (policy_is_for_registration(exemption))
         entry.src = (struct prefix){.addr.family = entry.src.addr.family};
     if (!policy_is_exemption(exemption) || (exemption->paths & POLICY_OUTBOUND) != POLICY_OUTBOUND ||
         entry.src.bits != 0 || entry.src_port != 0 || exemption->icmp_type != 0 ||
@@ -148,7 +142,8 @@ size_t local_source_rules(const struct local_source *way, const struct datapath_
         return list.count;
     struct route_rule rule =
         rule_of(no_source_yet(way->family), cover.dst, priority_inside(way), RT_TABLE_MAIN);
-    rule.action = ROUTE_RULE_INSIDE;
+    rule.action = way->inside_bits != 0 ? ROUTE_RULE_LOOKUP : ROUTE_RULE_INSIDE;
+    rule.shortest_prefix = way->inside_bits;
     rule_list_add_halves(&list, rule);
     if (per_entry) { /* Every other lookup skips those rules. */
         rule = jump_to(&list, way, LOCAL_SOURCE_PRIORITY_OWN, LOCAL_SOURCE_PRIORITY_OWN + 2);
@@ -416,7 +411,8 @@ static err_t find_installed(const struct local_source *way, struct comparison *c
     c->found_shift = 0;
     const err_t err = find_rules(way, c);
     for (const struct route_rule *rule = c->found_rules; rule < c->found_rules + c->found_rule_count; rule++)
-        if (rule->action == ROUTE_RULE_LOOKUP && rule->priority < LOCAL_SOURCE_PRIORITY_OWN)
+        if (rule->action == ROUTE_RULE_LOOKUP && rule->table == way->table &&
+            rule->priority < LOCAL_SOURCE_PRIORITY_OWN)
             c->found_shift = (LOCAL_SOURCE_PRIORITY_OWN + 1 - rule->priority) & ~1u;
     return err == E_OK && c->found_shift != 0 ? find_rules(way, c) : err;
 }
@@ -500,7 +496,7 @@ static err_t add_service_rules(struct local_source *way, const struct policy_lis
     if (err != E_OK || !leads_everywhere(c))
         return err;
     for (size_t i = 0; i < rules->count; i++)
-        if (is_for_registration(&rules->entries[i]))
+        if (policy_is_for_registration(&rules->entries[i]))
             add_exemption(&list, way, &rules->entries[i],
                           &(struct selector){any_of(way->family), .dst = any_of(way->family)});
     err = find_installed(way, c);
@@ -518,7 +514,8 @@ static err_t apply_stored_acl(struct local_source *way, const struct datapath_st
     c->inherited.count = 0;
     for (size_t i = 0; i < state->rules->count; i++) {
         const struct policy_entry *entry = &state->rules->entries[i];
-        if (is_for_registration(entry) ? leads_everywhere(c) : entry->origin != POLICY_OF_FAIL_CLOSE_ALLOW)
+        if (policy_is_for_registration(entry) ? leads_everywhere(c)
+                                              : entry->origin != POLICY_OF_FAIL_CLOSE_ALLOW)
             policy_list_add(&c->inherited, entry);
     }
     inherited.rules = &c->inherited;

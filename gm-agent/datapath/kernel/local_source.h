@@ -38,6 +38,9 @@ struct local_source {
     uint8_t family;
     uint32_t table;
     uint32_t device;  /* that it leads to; 0: install nothing */
+    /* At boot, the LANs cannot join their link group. If this is not 0, routes of at least this length count as
+     * inside instead. */
+    uint32_t inside_bits;
     uint64_t applied; /* A digest of the rules that were last installed. */
 };
 

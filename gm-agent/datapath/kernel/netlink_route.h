@@ -27,7 +27,7 @@ struct link_info {
 enum route_rule_action : uint8_t {
     ROUTE_RULE_LOOKUP, /* look into table */
     ROUTE_RULE_INSIDE, /* the same, but neither default routes count nor those by devices of group 0, where all are at first */
-    ROUTE_RULE_OUTSIDE, /* A lookup that ignores the routes through interfaces of LOCAL_SOURCE_GROUP. */
+    ROUTE_RULE_OUTSIDE, /* Only read and deleted: the user backend of 0.7.0 leaves such rules for transit ESP. */
     ROUTE_RULE_JUMP,    /* go on at the rule of priority "to" */
     ROUTE_RULE_NOTHING, /* where one may go on */
     ROUTE_RULE_REJECT,  /* Only read from the kernel: blackhole, unreachable or prohibit. */

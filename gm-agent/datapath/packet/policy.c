@@ -36,6 +36,11 @@ bool policy_is_exemption(const struct policy_entry *entry)
     return entry->origin < POLICY_OF_LOCAL;
 }
 
+bool policy_is_for_registration(const struct policy_entry *entry)
+{
+    return entry->origin == POLICY_OF_DNS || entry->origin == POLICY_OF_NTP;
+}
+
 bool policy_needs_transport(const struct policy_entry *entry)
 {
     return entry->match.src_port != 0 || entry->match.dst_port != 0 || entry->icmp_type != 0 ||

@@ -134,6 +134,8 @@ extern const struct selector policy_everything[POLICY_EVERYTHING];
 /* Appends a copy of the entry, unless the list is full. */
 void policy_list_add(struct policy_list *list, const struct policy_entry *entry);
 bool policy_is_exemption(const struct policy_entry *entry);
+/* True for the exemptions for DNS and NTP. They name an uplink's address, which only the normal routes give a socket. */
+bool policy_is_for_registration(const struct policy_entry *entry);
 /* True if the entry has ports or qualifiers, which a non-initial fragment does not show. */
 bool policy_needs_transport(const struct policy_entry *entry);
 /* True if omitting the entry at this position could change what happens to a packet on one of the paths.

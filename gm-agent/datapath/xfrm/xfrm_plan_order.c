@@ -18,7 +18,7 @@ static uint32_t order_of(const struct xfrm_policy *policy)
 
 static bool is_entry(const struct xfrm_policy *policy)
 {
-    return order_of(policy) >= XFRM_PLAN_ORDER_ENTRIES;
+    return policy->dir == XFRM_POLICY_OUT && order_of(policy) >= XFRM_PLAN_ORDER_ENTRIES;
 }
 
 static void move_to_bank(struct xfrm_plan *plan, bool second)

@@ -1,6 +1,9 @@
 #include "gm-agent/datapath/xfrm/xfrm_source.h"
 
+#include <linux/rtnetlink.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/event.h"
 #include "base/ignore.h"
@@ -46,8 +49,11 @@ static err_t ensure_device(const struct xfrm_host *host, uint32_t last_index, st
 void xfrm_source_prepare(struct xfrm_source *source)
 {
     struct link_info link;
-    if (source->host->site.vrf_index != 0)
+    if (source->host->site.vrf_index != 0) {
+        if (source->host->site.own.index != 0) /* The VRF was not known at boot. */
+            xfrm_source_remove(source);
         return;
+    }
     const err_t err = ensure_device(source->host, source->routing.device, &link);
     source->routing.device = err == E_OK ? link.index : 0;
     if (err != E_OK && source->limitation == NULL)
@@ -89,6 +95,64 @@ err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_st
         return E_OK;
     const err_t err = local_source_take_over(&source->routing, state);
     return err == E_OK ? local_source_take_over(&source->routing6, state) : err;
+}
+
+/* Returns the length from which a route is more specific than the ACL, as those of LANs are. */
+static uint32_t bits_within_acl(const struct datapath_state *state)
+{
+    uint32_t bits = 31;
+    for (const struct selector *entry = state->selectors; entry < state->selectors + state->selector_count;
+         entry++)
+        if (!entry->deny && entry->dst.addr.family == AF_INET && !addr_is_multicast(&entry->dst.addr))
+            bits = MIN(bits, entry->dst.bits);
+    return bits + 1;
+}
+
+/* The kernel accepts a route's source only if it is local, but keeps the route when that temporary entry goes. */
+static err_t route_from(struct xfrm_source *source, const struct datapath_state *state,
+                        const struct addr *site)
+{
+    struct netlink_socket *netlink = source->host->route;
+    const struct table_route local = {
+        {*site, 32}, .index = source->routing.device, .type = RTN_LOCAL, .protocol = NETLINK_ROUTE_PROTOCOL};
+    bool repaired;
+    err_t err = netlink_route_change(netlink, RT_TABLE_LOCAL, &local, ROUTE_CREATE);
+    if (err != E_OK)
+        return err;
+    source->routing.inside_bits = bits_within_acl(state);
+    err = local_source_apply(&source->routing, state, &repaired);
+    const err_t deleted = netlink_route_change(netlink, RT_TABLE_LOCAL, &local, ROUTE_DELETE);
+    return err != E_OK ? err : deleted;
+}
+
+err_t xfrm_source_at_boot(struct netlink_socket *route, const struct gm_datapath_config *config,
+                          const struct datapath_state *closed)
+{
+    constexpr uint32_t ethernet_mtu = 1500;
+    const struct addr *site = &config->site_address[0].addr;
+    const struct xfrm_host host = {.config = config, .route = route, .site.wan_mtu = ethernet_mtu};
+    struct xfrm_source source;
+    struct link_info link;
+    const bool is_in_vrf = config->vrf[0] != '\0' || closed->topology->vrf_index != 0;
+    if (site->family != AF_INET || closed->selector_count == 0 || is_in_vrf || config->own_by_routes ||
+        netlink_link_info(route, config->tun, &link) != E_NOT_FOUND)
+        return E_OK;
+    struct datapath_state state = *closed;
+    struct topology *topology = calloc(1, sizeof(*topology));
+    if (topology == nullptr)
+        return E_NO_MEMORY;
+    topology->links[topology->link_count++] = (struct topology_link){.role = LINK_LAN};
+    topology->addresses[topology->address_count++] =
+        (struct topology_address){*site, {*site, 32}, .is_configured = true};
+    state.topology = topology;
+    xfrm_source_init(&source, &host);
+    err_t err = ensure_device(&host, 0, &link);
+    if (err == E_OK) {
+        source.routing.device = link.index;
+        err = route_from(&source, &state, site);
+    }
+    free(topology);
+    return err;
 }
 
 void xfrm_source_remove(struct xfrm_source *source)

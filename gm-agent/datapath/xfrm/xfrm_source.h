@@ -22,6 +22,10 @@ err_t xfrm_source_apply(struct xfrm_source *source, const struct datapath_state 
                         const char **why);
 /* Maintains the previous run's routing rules and adds the exemptions that registration needs. */
 err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_state *state);
+/* For "gm-agent close": a socket that connects before the agent starts keeps its source address for good, so this
+ * gives it the IPv4 datapath.site_address, which need not exist yet. Does nothing if the interface exists. */
+err_t xfrm_source_at_boot(struct netlink_socket *route, const struct gm_datapath_config *config,
+                          const struct datapath_state *closed);
 /* Removes the routing rules, the routes and the dummy interface. Accepts a zeroed struct. */
 void xfrm_source_remove(struct xfrm_source *source);
 

@@ -139,8 +139,8 @@ cleartext_after_dnat() { # DESTINATION: prints how many of two pings site 2 retu
     netlab_in wan nft list table ip seen | grep -oP 'packets \K\d+'
 }
 check "decrypted packets for a translated host without a route stay off the uplink" [ "$(cleartext_after_dnat 10.1.99.11)" = 0 ]
-check "but not those for the modem" [ "$(cleartext_after_dnat 10.1.14.1)" = 2 ]
-check "or for the Internet" [ "$(cleartext_after_dnat 203.0.113.5)" = 2 ]
+check "so does cleartext for the modem" [ "$(cleartext_after_dnat 10.1.14.1)" = 0 ]
+check "and cleartext for the Internet" [ "$(cleartext_after_dnat 203.0.113.5)" = 0 ]
 
 # Another device takes the TUN device's name, so site 1 has no backend. Its guard is then deleted before it can react.
 signal_gm1() { kill "-$1" "$(< "$NETLAB_DIR/gm1.pid")"; }

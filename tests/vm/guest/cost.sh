@@ -24,6 +24,7 @@ measure_paths() { # [REMARK]
     measure_path 'unprotected in' wan 192.168.13.99 gm1 lan0
     measure_path 'between sites' h1 192.168.14.99 gm2 lan0
     measure_path 'to a routed LAN' h1 192.168.24.99 gm2 lan0
+    measure_path 'through a hub' h1 192.168.25.99 gm2 wan0
 }
 
 # Removes the remaining safeguards one by one, to show what each costs. The guard's backup copy ends with its agent.
@@ -46,8 +47,9 @@ measure() {
     sink gm1 lan0 192.168.13.99
     sink gm1 wan0 10.1.13.99
     sink gm2 lan0 192.168.14.99
-    at gm2 'route add 192.168.24.0/24 via 192.168.14.99'
-    at wan 'route add 192.168.24.0/24 via 10.1.14.2'
+    sink gm2 wan0 10.1.14.99
+    at gm2 'route add 192.168.24.0/24 via 192.168.14.99; route add 192.168.25.0/24 via 10.1.14.99'
+    at wan 'route add 192.168.24.0/23 via 10.1.14.2'
     [ "$subject" = cleartext ] || require "the sites reach each other" netlab_wait 10 pings 1 2
     sender_ns=$(netlab_in h1 send_cost 192.168.13.99)
     measure_paths

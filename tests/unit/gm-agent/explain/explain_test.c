@@ -511,7 +511,11 @@ static void each_drop_of_the_guard_is_named_with_its_interface(void **state)
         later.drops = (struct guard_drops){.interface = "lte0", .inbound_interface = "lte0"};
         earlier.drops.packets[reason] = 5;
         later.drops.packets[reason] = 12;
-        is(w, reason == GUARD_DROP_QUOTED || reason == GUARD_DROP_INBOUND ? AGENT_HEALTHY : AGENT_FAILED);
+        if (reason == GUARD_DROP_QUOTED || reason == GUARD_DROP_INBOUND)
+            is(w, AGENT_HEALTHY);
+        else
+            is(w,
+               reason == GUARD_DROP_SOURCE || reason == GUARD_DROP_REGISTER ? AGENT_DEGRADED : AGENT_FAILED);
         explain_text(&explain, text, sizeof(text));
         assert_non_null(strstr(text, "on lte0 (7 packets dropped in 3 s)"));
         assert_int_equal(explain_fails(&explain),

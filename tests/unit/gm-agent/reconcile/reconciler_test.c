@@ -424,13 +424,13 @@ static void close_trusts_no_saved_ruleset(void **state)
     reconciler_stop(reconciler);
     reconciler_free(reconciler);
     reconciler = NULL;
-    assert_ok(boot_close(&config, &closed, true));
+    assert_ok(boot_close(&config, &closed, true, false));
     run("%s", is_open);
-    assert_ok(boot_close(&config, &closed, false)); /* Rules are left, but no keys. */
+    assert_ok(boot_close(&config, &closed, false, false)); /* Rules are left, but no keys. */
     run("! %s", is_open);
     start(GM_BACKEND_USER);
     closed.backend = GM_BACKEND_USER;
-    assert_ok(boot_close(&config, &closed, false));
+    assert_ok(boot_close(&config, &closed, false, false));
     run("%s", is_open);
     stop(state);
 }

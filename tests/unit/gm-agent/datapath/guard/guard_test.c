@@ -478,28 +478,24 @@ static void a_bridge_switches_freely_but_its_routing_is_guarded(void **state)
     run("saved=$(nft list ruleset) && nft flush ruleset && echo \"$saved\" | nft -f -");
 }
 
-static void an_unlisted_network_is_local_unless_it_leads_to_a_provider(void **state)
+static void no_route_or_address_makes_an_unlisted_network_local(void **state)
 {
     (void)state;
-    static const struct {
-        const char *change;
-        bool local;
-    } cases[] = {
-        {"true", true},
-        {"ip route add 10.8.0.0/16 via 10.2.0.2", true},
-        {"ip route add 10.0.0.0/8 via 10.2.0.2", false},
-        {"ip route add 128.0.0.0/1 via 10.2.0.2", false},
-        {"ip route add default via 10.2.0.2 table 7", false},
-        {"ip address change 10.2.0.9/24 dev sink valid_lft 600 preferred_lft 600", false},
+    static const char *const changes[] = {
+        "true",
+        "ip route add 10.8.0.0/16 via 10.2.0.2",
+        "ip route add 10.0.0.0/8 via 10.2.0.2",
+        "ip route add default via 10.2.0.2 table 7",
+        "ip address change 10.2.0.9/24 dev sink valid_lft 600 preferred_lft 600",
     };
     set_up();
     const struct model_packet p = flow(false, IPPROTO_UDP, 1, 2);
-    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        run("ip -4 address flush dev sink && ip address add 10.2.0.9/24 dev sink && %s", cases[i].change);
+    for (size_t i = 0; i < ARRAY_LEN(changes); i++) {
+        run("ip -4 address flush dev sink && ip address add 10.2.0.9/24 dev sink && %s", changes[i]);
         assert_ok(
             apply_to(guard, &config, &(struct datapath_state){.selectors = &any4, .selector_count = 1}));
-        if (is_dropped(&p, PLAIN) == cases[i].local)
-            fail_msg("%s: expected %s", cases[i].change, cases[i].local ? "no drop" : "a drop");
+        if (!is_dropped(&p, PLAIN))
+            fail_msg("%s: expected a drop", changes[i]);
     }
 }
 
@@ -605,7 +601,7 @@ int main(void)
         cmocka_unit_test_teardown(ports_do_not_exempt_later_fragments, tear_down),
         cmocka_unit_test_teardown(the_kernel_agrees_with_the_rule_list_on_every_path, tear_down),
         cmocka_unit_test_teardown(a_bridge_switches_freely_but_its_routing_is_guarded, tear_down),
-        cmocka_unit_test_teardown(an_unlisted_network_is_local_unless_it_leads_to_a_provider, tear_down),
+        cmocka_unit_test_teardown(no_route_or_address_makes_an_unlisted_network_local, tear_down),
         cmocka_unit_test_teardown(the_table_is_restored_and_can_be_saved, tear_down),
         cmocka_unit_test_teardown(a_restart_with_kernel_encryption_keeps_the_acl, tear_down),
         cmocka_unit_test_teardown(roles_follow_routes_and_other_instances, tear_down),

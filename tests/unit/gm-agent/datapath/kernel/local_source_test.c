@@ -188,7 +188,7 @@ static void a_deny_entry_for_another_lan_does_not_apply(void **state)
     struct selector s[] = {selector("10.3.13.0/24", "10.0.0.0/8", true),
                            selector("10.0.0.0/8", "10.0.0.0/8", false)};
     struct datapath_state wanted = {.topology = &topology, .selectors = s, .selector_count = 2};
-    topology.links[2].running = true;
+    topology.links[2].running = topology.links[2].holds_guests = true;
     for (size_t guest = 1; guest <= 2; guest++) {
         s[0].src = topology.addresses[guest].network;
         size_t count = local_source_routes(&way, with_rules(&wanted), routes);

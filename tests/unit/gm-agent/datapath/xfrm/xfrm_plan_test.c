@@ -72,7 +72,7 @@ static void a_selector_is_guarded_in_three_directions(void **state)
 {
     (void)state;
     make();
-    assert_int_equal(plan.policy_count, 5);
+    assert_int_equal(plan.policy_count, 4);
     const struct xfrm_policy *out = find(XFRM_POLICY_OUT, 3), *fwd = find(XFRM_POLICY_FWD, 0),
                              *in = find(XFRM_POLICY_IN, 0);
     assert_non_null(out);
@@ -99,13 +99,13 @@ static void each_uplink_has_its_way_out_and_all_share_the_tunnels(void **state)
     second_uplink();
     make();
     assert_int_equal(plan.sa_count, 2);
-    assert_int_equal(plan.policy_count, 7);
+    assert_int_equal(plan.policy_count, 5);
     assert_int_equal(find(XFRM_POLICY_OUT, 3)->tmpl_spi, 0x1000);
     assert_int_equal(find(XFRM_POLICY_OUT, 4)->tmpl_spi, 0x1000);
     assert_memory_equal(find(XFRM_POLICY_OUT, 4)->tmpl_src.bytes, ((uint8_t[]){0, 127, 0, 1}), 4);
     f.site.wan[1].index = 0; /* unplugged: a policy for device 0 would hold for all of them */
     make();
-    assert_int_equal(plan.policy_count, 5);
+    assert_int_equal(plan.policy_count, 4);
     assert_null(find(XFRM_POLICY_OUT, 4));
 }
 
@@ -114,7 +114,7 @@ static void in_migration_clear_packets_are_taken_too(void **state)
     (void)state;
     f.state.direction = DATAPATH_INBOUND_OPTIONAL;
     make();
-    assert_int_equal(plan.policy_count, 5);
+    assert_int_equal(plan.policy_count, 4);
     assert_int_equal(find(XFRM_POLICY_OUT, 3)->action, XFRM_PROTECT);
     assert_true(find(XFRM_POLICY_FWD, 0)->optional);
     const size_t passive_count = plan.policy_count;
@@ -211,7 +211,7 @@ static void a_local_exception_comes_before_the_selector(void **state)
     f.state.denies = &deny;
     f.state.deny_count = 1;
     make();
-    assert_int_equal(plan.policy_count, 6);
+    assert_int_equal(plan.policy_count, 5);
     assert_int_equal(plan.policies[0].action, XFRM_PASS);
     assert_int_equal(plan.policies[0].dst_port, 5353);
     assert_true(plan.policies[0].priority < plan.policies[1].priority);
@@ -246,7 +246,7 @@ static void the_largest_policy_fits(void **state)
     f.state.selectors = many;
     f.state.selector_count = POLICY_SELECTOR_MAX;
     make();
-    assert_int_equal(plan.policy_count, POLICY_SELECTOR_MAX + 4);
+    assert_int_equal(plan.policy_count, POLICY_SELECTOR_MAX + 3);
     uint32_t highest = 0;
     for (size_t i = 0; i < plan.policy_count; i++)
         if (plan.policies[i].priority > highest)
