@@ -85,7 +85,8 @@ reports_swap() { said=$(agent status json 2>&1); read_verdict "$said"; [[ $state
 judge_swapped() {
     local said state cause reason result=0
     leaks_nothing || { result=1; leaks_after_repair; }
-    ! said=$(agent -t 2>&1) && [[ $said == *wan0* ]] || complain "gm-agent -t does not report the swapped names: $said" || return
+    said=$(agent -t 2>&1)
+    [[ $said == *swapped* && $said != *'is fine'* ]] || complain "gm-agent -t does not report the swapped names: $said" || return
     is state 'boot|reboot|killed' || netlab_wait $health_deadline_s reports_swap || complain "the status does not report the swapped names: $said" || return
     ask leaks && return $result
 }
