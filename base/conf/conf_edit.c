@@ -117,7 +117,8 @@ static struct setting find_in_group(char *text, const char *group, const char *n
 static void insert(char *at, const char *part)
 {
     memmove(at + strlen(part), at, strlen(at) + 1);
-    memmove(at, part, strlen(part));
+    for (size_t i = 0; part[i] != '\0'; i++)
+        at[i] = part[i];
 }
 
 err_t conf_edit_append(char *text, size_t size, const char *group, const char *name, const char *item)
