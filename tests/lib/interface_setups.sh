@@ -13,7 +13,9 @@ draw_interface_dimensions() {
     ! is routing failover || return 0
     # On an interface without an IPv4 address, the kernel's loose reverse path filter is strict.
     is reverse-path loose || dimension=122 draw addressing none none unnumbered
-    dimension=123 draw names none none none none none none none none none swapped
+    # A swap shows in the site address that enrolment writes, once the interfaces exist (docs/design/egress-guard.md).
+    is close early || is event lan-address || is acl foreign || dimension=123 draw names none none swapped
+    is names none || pinned+=' transit=none site-address=enrolled'
 }
 
 # Unnumbered uplinks.
@@ -58,6 +60,9 @@ plan_shared_flows() {
     flow shared-beyond-out h0 "${h0}10" 0 core "$beyond" 0
     flow shared-beyond-in core "$beyond" 0 h0 "${h0}10" 0 device=up3
 }
+
+# No flow uses this uplink, but it has no routes, so the protected traffic of its network would be dropped.
+has_blocked_uplink() { is wan1 unlisted && is routing single && ! is acl foreign && { is links covered || is acl any; }; }
 
 # An interface on which protected flows fail closed must be named with the command that lists it.
 names_unlisted_interfaces() {
