@@ -107,9 +107,9 @@ check_site_address() {
     if [ -n "$(values site_address)" ]; then print_append site_address "$lost"; else print_set site_address "$(as_list "$lost")"; fi
 }
 
-# Prints both addresses of each established BGP session. /proc has them as little-endian 32-bit words.
-bgp_sessions() {
-    on_router cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | awk '$4 == "01" && ($2 ~ /:00B3$/ || $3 ~ /:00B3$/) { print $2; print $3 }' |
+# Prints both addresses of each established TCP connection with this port. /proc has them as little-endian 32-bit words.
+sessions() { # HEX_PORT
+    on_router cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | awk -v port=":$1$" '$4 == "01" && ($2 ~ port || $3 ~ port) { print $2; print $3 }' |
         sed -E 's/:.*//; s/(..)(..)(..)(..)/\4\3\2\1/g; s/^0{20}FFFF//' | while read -r hex; do
         # shellcheck disable=SC2046,SC2183 # Each byte is an argument.
         if [ ${#hex} = 8 ]; then printf '%d.%d.%d.%d\n' $(echo "$hex" | sed 's/../0x& /g'); else echo "$hex" | sed 's/..../:&/g; s/://'; fi
@@ -120,7 +120,7 @@ is_encrypted() { agent trace lan "$@" | grep -q '^Verdict: protected'; }
 encrypted_sessions() {
     echo "$report" | sed -n 's/.*the ACL covers \(OSPF[^,]*\),.*exempt_routing = true.*/\1/p'
     agent show crypto gdoi | grep -q 'Registration status *: Registered' || { ! has_socket tcp 00B3 || echo 'BGP sessions'; return; }
-    bgp_sessions | while read -r own peer; do
+    sessions 00B3 | while read -r own peer; do
         # The setting does not affect multihop sessions.
         case $peer in *:*) ;; *) on_router grep -q "^$peer " /proc/net/arp || continue ;; esac
         if is_encrypted tcp "$own" 49152 "$peer" 179 || { has_socket udp 0EC8 && is_encrypted udp "$own" 49152 "$peer" 3784; }; then
@@ -138,6 +138,16 @@ check_defaults() {
         echo "IP forwarding is off, and datapath.enable_forwarding now defaults to true."
         echo "  To leave forwarding to other programs:" && print_set enable_forwarding false
     fi
+}
+
+# The user backend of 0.7.0 exempts SSH on a listed uplink even if the ACL protects it.
+check_ssh() {
+    ! is_confirmed ssh && agent show crypto gdoi | grep -q 'Registration status *: Registered' || return 0
+    sessions 0016 | sort -u | while read -r own peer; do
+        if is_encrypted tcp "$own" 22 "$peer" 49152 || ! is_encrypted tcp "$own" 2222 "$peer" 49152; then continue; fi
+        echo "The ACL will also apply to SSH between $own and $peer. If that host has no keys, add deny entries for both directions."
+        echo "  Then confirm it:" && print_confirm ssh
+    done
 }
 
 # Prints the start of a command that inserts a rule, for each forward chain that may drop packets. iptables owns the chains named FORWARD.
@@ -196,6 +206,7 @@ check_instance() {
     check_interfaces
     check_site_address
     check_defaults
+    check_ssh
     check_hub
 }
 

@@ -142,6 +142,20 @@ remove_links wan1
 reset
 require "the branch registers with its first file" start
 
+# ---- SSH from a host without keys, to an uplink's address that the ACL protects ----
+netlab_link gm1 wan1 10.9.0.1/24 wan admin 10.9.0.2/24
+sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/' "$conf"
+require "the branch registers with that uplink" restart
+netlab_start sshd gm1 python3 -c 'import socket, signal; s = socket.create_server(("", 22)); c = s.accept(); print("up", flush=True); signal.pause()'
+netlab_start admin wan bash -c 'until exec 3<> /dev/tcp/10.9.0.1/22; do sleep 0.1; done; exec sleep 600'
+require "an administrator logs in" netlab_wait 20 grep -q up "$NETLAB_DIR/sshd.log"
+check "the session stops the upgrade" stops 'SSH between 10.9.0.1 and 10.9.0.2'
+check "the command confirms the decision" follow
+for name in sshd admin; do netlab_stop $name; done
+remove_links wan1
+reset
+require "the branch registers without that uplink" restart
+
 # ---- A hub ----
 netlab_in gm1 nft 'table inet filter { chain forward { type filter hook forward priority 0; policy drop;
     iifname lan0 oifname gdoi0 accept; iifname gdoi0 oifname lan0 accept; iifname wan0 oifname wan0 accept; }; }'
