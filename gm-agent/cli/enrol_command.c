@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "gm-agent/check/check.h"
 #include "gm-agent/cli/enrol_host.h"
 #include "gm-agent/cli/host_check.h"
 #include "gm-agent/cli/server_check.h"
@@ -43,7 +44,7 @@ static bool check_host(struct enrol_job *job, const char *unit)
             return false;
         }
         why = job->start ? host_check_obstacle(&config) : NULL;
-        job->site.is_dual_stack = router_forwards_dual_stack(&config.datapath);
+        job->site.is_dual_stack = check_forwards_dual_stack(&config.datapath);
         gm_config_close(&config);
     }
     if (why != NULL)

@@ -172,7 +172,7 @@ const struct datapath_counter *datapath_driver_counters(struct datapath_driver *
     return d->counters;
 }
 
-struct router_check datapath_driver_router_check(const struct datapath_driver *d, struct router_report *out)
+struct router_check datapath_driver_router_check(const struct datapath_driver *d)
 {
     const struct agent *agent = d->agent;
     const bool stored = agent->keys.selector_count == 0;
@@ -186,5 +186,5 @@ struct router_check datapath_driver_router_check(const struct datapath_driver *d
                                  .backend = datapath_driver_choice(d),
                                  .uses_cbc = !stored && agent->keys.sid_count == 0,
                                  .sends_cleartext = gm_keys_mode(&agent->keys) == GROUP_MODE_RECEIVE_ONLY,
-                                 .out = out};
+                                 .lan_routes = reconciler_lan_routes(d->reconciler)};
 }

@@ -48,6 +48,6 @@ struct datapath *datapath_driver_backend(const struct datapath_driver *d);
 /* Returns the backend's counters plus the guard's drops, and logs new drops. */
 const struct datapath_counter *datapath_driver_counters(struct datapath_driver *d);
 /* Returns the inputs of the router's checks. They are valid until the next pass or step. */
-struct router_check datapath_driver_router_check(const struct datapath_driver *d, struct router_report *out);
+struct router_check datapath_driver_router_check(const struct datapath_driver *d);
 
 #endif

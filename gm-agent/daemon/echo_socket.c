@@ -19,7 +19,7 @@ enum { RAW_ICMP_FILTER = 1 }; /* ICMP_FILTER of linux/icmp.h, which conflicts wi
 static const struct addr *find_source(const struct echo_socket *s, const struct addr *target,
                                       bool *is_protected)
 {
-    const struct router_check check = datapath_driver_router_check(s->datapath, NULL);
+    const struct router_check check = datapath_driver_router_check(s->datapath);
     return router_probe_echo_source(&check, target, is_protected);
 }
 

@@ -5,6 +5,9 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "gm-agent/check/check.h"
+
+enum { REFRESH_INTERVAL_MS = 300000 };
 
 /* The firewall is interpreted in the thread pool, on the constant configuration and copies of the loop's state. */
 struct inspection {
@@ -13,7 +16,7 @@ struct inspection {
     struct topology topology;
     struct lan_routes lan_routes;
     struct selector acl[POLICY_SELECTOR_MAX];
-    struct router_report report;
+    struct finding_list findings;
     uint64_t cpu_ms;
 };
 
@@ -28,7 +31,7 @@ static void inspect(uv_work_t *work)
 {
     struct inspection *job = (struct inspection *)work;
     const uint64_t before_ms = thread_cpu_ms();
-    router_inspect(job->check);
+    check_run(&job->check, CHECK_WORKER, &job->findings);
     job->cpu_ms = thread_cpu_ms() - before_ms;
 }
 
@@ -37,7 +40,7 @@ static void on_inspected(uv_work_t *work, int status)
     struct health_monitor *monitor = work->data;
     struct inspection *job = (struct inspection *)work;
     (void)status;
-    host_health_on_inspected(&monitor->health, &job->report, job->cpu_ms, clock_mono_ms(&clock_system));
+    host_health_on_inspected(&monitor->health, &job->findings, job->cpu_ms, clock_mono_ms(&clock_system));
     free(job);
     monitor->on_due(monitor->context);
 }
@@ -51,9 +54,9 @@ static void start_inspection(struct health_monitor *monitor)
         return;
     }
     job->work.data = monitor;
-    job->check = datapath_driver_router_check(driver, &job->report);
+    job->check = datapath_driver_router_check(driver);
     job->check.topology = memcpy(&job->topology, job->check.topology, sizeof(job->topology));
-    const struct lan_routes *routes = reconciler_lan_routes(driver->reconciler);
+    const struct lan_routes *routes = job->check.lan_routes;
     job->check.lan_routes = routes != NULL ? memcpy(&job->lan_routes, routes, sizeof(*routes)) : NULL;
     job->check.acl = memcpy(job->acl, job->check.acl, job->check.acl_count * sizeof(job->acl[0]));
     uv_queue_work(driver->uv, &job->work, inspect, on_inspected); /* It fails only without a callback. */
@@ -92,6 +95,16 @@ void health_monitor_inspect(struct health_monitor *monitor)
 {
     host_health_request_inspection(&monitor->health);
     health_monitor_check_soon(monitor);
+}
+
+void health_monitor_refresh(struct health_monitor *monitor)
+{
+    const struct router_check check = datapath_driver_router_check(monitor->sampler->datapath);
+    struct finding_list findings;
+    monitor->refresh_due_ms = clock_mono_ms(&clock_system) + REFRESH_INTERVAL_MS;
+    check_run(&check, CHECK_FAST, &findings);
+    if (host_health_on_refreshed(&monitor->health, &findings))
+        health_monitor_inspect(monitor);
 }
 
 void health_monitor_open(struct health_monitor *monitor)

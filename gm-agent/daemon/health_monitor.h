@@ -10,6 +10,7 @@ struct health_monitor {
     void *context;
     struct host_health health;
     bool wants_meter;
+    uint64_t refresh_due_ms; /* The owner should call health_monitor_refresh then. */
     uv_timer_t timer;
 };
 
@@ -18,6 +19,8 @@ void health_monitor_open(struct health_monitor *monitor);
 void health_monitor_check(struct health_monitor *monitor, struct host_sample *sample,
                           struct host_health_effects *effects);
 void health_monitor_check_soon(struct health_monitor *monitor);
+/* Repeats the fast host checks at once. If their findings have changed, an inspection follows. */
+void health_monitor_refresh(struct health_monitor *monitor);
 /* Requests an inspection of the firewall and the router's settings, after any that is in progress. */
 void health_monitor_inspect(struct health_monitor *monitor);
 

@@ -41,10 +41,12 @@ static void add_backend(const struct datapath *backend, struct status_view *view
         view->lane_count = backend->ops->lanes(backend, view->lanes);
 }
 
-static size_t render(const struct sampler *sampler, const struct query *query, struct status_request *request)
+static size_t render(const struct health_monitor *monitor, const struct query *query,
+                     struct status_request *request)
 {
+    const struct sampler *sampler = monitor->sampler;
     struct datapath *backend = datapath_driver_backend(sampler->datapath);
-    const struct router_report *findings = &sampler->router->findings;
+    const struct finding_list *findings = &monitor->health.evidence.findings;
     struct datapath_ability abilities[DATAPATH_ABILITY_MAX];
     struct ip_traffic traffic;
     struct status_view view;
@@ -57,9 +59,9 @@ static size_t render(const struct sampler *sampler, const struct query *query, s
     view.route_lookup = route_lookup;
     view.traffic = ip_traffic_read(&traffic) == E_OK ? &traffic : NULL;
     view.wan_mtu = read_mtu(view.agent->config->datapath.wan);
-    _Static_assert((int)ROUTER_LINE_MAX <= (int)STATUS_ROUTER_MAX, "the view holds every finding");
+    _Static_assert((int)FINDING_LIST_MAX <= (int)STATUS_ROUTER_MAX, "the view holds every finding");
     for (; view.router_count < findings->count; view.router_count++)
-        view.router[view.router_count] = findings->lines[view.router_count];
+        view.router[view.router_count] = findings->items[view.router_count].text;
     add_backend(backend, &view);
     return (request->json ? status_json : status_text)(&view, &query->renderer, request->answer,
                                                        STATUS_ANSWER_MAX);
@@ -144,5 +146,5 @@ void responder_answer(struct health_monitor *monitor, const struct query *query,
     else if (query->kind == QUERY_DEBUG)
         status_server_answer(request, run_debug(request));
     else
-        status_server_answer(request, render(monitor->sampler, query, request));
+        status_server_answer(request, render(monitor, query, request));
 }

@@ -3,10 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/clock.h"
-
-enum { CHECK_INTERVAL_MS = 300000 };
-
 /* The member needs an address first, and then its interfaces. */
 static void find_awaited(const struct router_watch *watch, char out[ROUTER_TEXT_MAX])
 {
@@ -38,19 +34,4 @@ void router_watch_update_awaited(struct router_watch *watch)
     else
         event(GM_WAITS_NO_MORE);
     memcpy(watch->awaited, awaited, sizeof(awaited));
-}
-
-bool router_watch_check(struct router_watch *watch, struct router_report *added)
-{
-    struct router_report findings = {0};
-    const struct router_check check = datapath_driver_router_check(watch->datapath, &findings);
-    watch->due_ms = clock_mono_ms(&clock_system) + CHECK_INTERVAL_MS;
-    router_look(&check);
-    added->count = 0;
-    for (size_t i = 0; i < findings.count; i++)
-        if (!router_has_line(&watch->findings, findings.lines[i]))
-            router_find(added, findings.kinds[i], "%s", findings.lines[i]);
-    const bool changed = memcmp(findings.lines, watch->findings.lines, sizeof(findings.lines)) != 0;
-    watch->findings = findings;
-    return changed;
 }

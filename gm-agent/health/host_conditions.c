@@ -69,23 +69,23 @@ static void find_coverage(const struct host_sample *sample, const struct host_ev
     find_denied_entry(agent, COND_ENTRY_DENIED, out);
 }
 
+enum agent_condition host_conditions_of_finding(const struct host_evidence *evidence,
+                                                const struct host_finding *finding)
+{
+    const struct finding_info *info = &finding_table[finding->id];
+    bool holds = true;
+    if (finding_awaits_traffic(finding))
+        holds = evidence->finding_confirmed;
+    else if (info->evidence == EVIDENCE_NO_SYMPTOM)
+        holds = condition_find(&evidence->watch.standing, info->condition) != nullptr;
+    return holds ? info->condition : COND_ROUTER_ADVICE;
+}
+
 static void find_conflicts(const struct host_evidence *evidence, struct condition_list *out)
 {
-    const struct router_report *findings = &evidence->findings;
-    for (size_t i = 0; i < findings->count; i++) {
-        enum agent_condition id = findings->kinds[i] == FINDING_RISK ? COND_ROUTER_RISK : COND_ROUTER_ADVICE;
-        if (findings->kinds[i] == FINDING_LOSES ||
-            (finding_blocks(findings->kinds[i]) && evidence->finding_confirmed))
-            id = COND_ROUTER_BLOCKS;
-        if (findings->kinds[i] == FINDING_SOURCE &&
-            condition_find(&evidence->watch.standing, COND_DROPS_SOURCE) != NULL)
-            id = COND_DROPS_SOURCE;
-        if (findings->kinds[i] == FINDING_MODEM)
-            id = COND_MODEM_IN_ACL;
-        if (findings->kinds[i] == FINDING_ROUTING)
-            id = COND_ROUTING_IN_ACL;
-        condition_add(out, id, "%s", findings->lines[i]);
-    }
+    const struct finding_list *findings = &evidence->findings;
+    for (const struct host_finding *f = findings->items; f < findings->items + findings->count; f++)
+        condition_add(out, host_conditions_of_finding(evidence, f), "%s", f->text);
 }
 
 /* A round that ran before the member had keys proves nothing, and the next one is a minute later. */

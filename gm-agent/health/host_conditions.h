@@ -6,6 +6,7 @@
 #ifndef GM_AGENT_HEALTH_HOST_CONDITIONS_H
 #define GM_AGENT_HEALTH_HOST_CONDITIONS_H
 
+#include "gm-agent/check/finding.h"
 #include "gm-agent/health/traffic.h"
 #include "gm-agent/member/agent.h"
 #include "gm-agent/member/echo_probe.h"
@@ -32,14 +33,17 @@ struct host_sample {
 
 /* What earlier samples and inspections have established. */
 struct host_evidence {
-    struct router_report findings; /* of the latest inspection */
+    struct finding_list findings; /* the agent's only list of them */
     struct traffic_watch watch;
     bool acl_in_use; /* Protected traffic reaches the site, although the ACL covers no local network. */
-    bool finding_confirmed; /* No forwarded traffic has disproved a FINDING_BLOCKS. */
+    bool finding_confirmed; /* No forwarded traffic has disproved the findings that it can disprove. */
     uint64_t access_ms;     /* when the member last lacked keys */
     bool receives_esp;      /* within the latest round of probes */
 };
 
+/* Returns the condition of its row, or a note while the evidence speaks against it. */
+enum agent_condition host_conditions_of_finding(const struct host_evidence *evidence,
+                                                const struct host_finding *finding);
 void host_conditions(const struct host_sample *sample, const struct host_evidence *evidence,
                      struct condition_list *out);
 

@@ -21,11 +21,11 @@ static uint64_t period_ms(const struct agent *agent)
     return MAX(gm_reports_interval_ms(&agent->reports) / PERIODS_PER_REPORT, PERIOD_MS_MIN);
 }
 
-static bool has_finding(const struct host_health *health, enum finding_effect effect)
+static bool has_finding(const struct host_health *health, enum finding_evidence disproof)
 {
-    const struct router_report *findings = &health->evidence.findings;
+    const struct finding_list *findings = &health->evidence.findings;
     for (size_t i = 0; i < findings->count; i++)
-        if (findings->kinds[i] == effect)
+        if (finding_table[findings->items[i].id].evidence == disproof)
             return true;
     return false;
 }
@@ -34,7 +34,7 @@ static bool has_finding(const struct host_health *health, enum finding_effect ef
 static bool finding_explains_drops(const struct host_health *health, const struct host_sample *sample)
 {
     return sample->traffic.drops.repairs == health->period_start.drops.repairs &&
-           (has_finding(health, FINDING_DROPS) || has_finding(health, FINDING_BLOCKS));
+           (has_finding(health, EVIDENCE_NO_DROPS) || has_finding(health, EVIDENCE_TRAFFIC));
 }
 
 static void watch_traffic(struct host_health *health, const struct host_sample *sample)
@@ -100,12 +100,12 @@ static unsigned find_passages(const struct host_health *health, const struct hos
 }
 
 /* Returns 0 if no finding blocks traffic. */
-static uint64_t blocking_digest(const struct router_report *report)
+static uint64_t blocking_digest(const struct finding_list *report)
 {
     uint64_t sum = 0;
     for (size_t i = 0; i < report->count; i++)
-        if (finding_blocks(report->kinds[i]))
-            sum += digest_add(report->firewall_digest, report->lines[i], strlen(report->lines[i]));
+        if (finding_awaits_traffic(&report->items[i]))
+            sum += digest_add(report->firewall_digest, report->items[i].text, strlen(report->items[i].text));
     return sum;
 }
 
@@ -135,12 +135,12 @@ static void weigh_evidence(struct host_health *health, const struct host_sample 
     evidence->acl_in_use = !suspicion_holds(health, &health->unprotected, &facts) && unprotected;
     facts.basis = blocking_digest(&evidence->findings);
     facts.needed = SEEN_INBOUND | SEEN_OUTBOUND;
-    facts.trigger = has_finding(health, FINDING_BLOCKS) ? 0 : PASSAGE_BIT(PASSAGE_ARRIVED);
+    facts.trigger = has_finding(health, EVIDENCE_TRAFFIC) ? 0 : PASSAGE_BIT(PASSAGE_ARRIVED);
     facts.first_wait_ms = facts.renewal_wait_ms;
     evidence->finding_confirmed = suspicion_holds(health, &health->blocked, &facts);
     /* In receive-only mode, no traffic can disprove it, and the next step would cut the site off. */
     if (gm_keys_mode(&sample->agent->keys) == GROUP_MODE_RECEIVE_ONLY && health->blocked.missing != 0)
-        evidence->finding_confirmed |= has_finding(health, FINDING_BLOCKS);
+        evidence->finding_confirmed |= has_finding(health, EVIDENCE_TRAFFIC);
 }
 
 static bool start_inspection(struct host_health *health, const struct host_sample *sample)
@@ -149,6 +149,7 @@ static bool start_inspection(struct host_health *health, const struct host_sampl
         return false;
     health->inspection_wanted = false;
     health->inspecting = true;
+    health->was_refreshed = false;
     health->inspected_acl = sample->acl_digest;
     health->periods_since_inspection = 0;
     return true;
@@ -184,10 +185,45 @@ void host_health_request_inspection(struct host_health *health)
     health->inspection_wanted = true;
 }
 
-void host_health_on_inspected(struct host_health *health, const struct router_report *findings,
+static void replace_findings(struct host_health *health, struct finding_list *fresh)
+{
+    for (struct host_finding *f = fresh->items; f < fresh->items + fresh->count; f++) {
+        const struct host_finding *known = finding_find(&health->evidence.findings, f->text);
+        f->is_logged = known != nullptr && known->is_logged;
+    }
+    health->evidence.findings = *fresh;
+}
+
+bool host_health_on_refreshed(struct host_health *health, const struct finding_list *findings)
+{
+    struct finding_list merged = health->evidence.findings;
+    health->was_refreshed = true;
+    if (!finding_replace_fast(&merged, findings))
+        return false;
+    replace_findings(health, &merged);
+    return true;
+}
+
+bool host_health_take_unlogged(struct host_health *health, struct host_finding *out)
+{
+    struct finding_list *findings = &health->evidence.findings;
+    for (struct host_finding *f = findings->items; f < findings->items + findings->count; f++) {
+        if (f->is_logged || finding_table[f->id].scope != CHECK_FAST)
+            continue;
+        f->is_logged = true;
+        *out = *f;
+        return true;
+    }
+    return false;
+}
+
+void host_health_on_inspected(struct host_health *health, const struct finding_list *findings,
                               uint64_t cpu_ms, uint64_t now_ms)
 {
-    health->evidence.findings = *findings;
+    struct finding_list merged = *findings;
+    if (health->was_refreshed) /* The inspection's fast findings are older than the list's. */
+        finding_replace_fast(&merged, &health->evidence.findings);
+    replace_findings(health, &merged);
     health->rest_until_ms = now_ms + (INSPECTION_PAUSE * cpu_ms);
     health->inspecting = false;
 }

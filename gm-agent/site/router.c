@@ -1,13 +1,11 @@
 #include "gm-agent/site/router.h"
 
 #include <net/if.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/ignore.h"
 #include "gm-agent/host/netlink_socket.h"
-#include "gm-agent/host/route_lookup.h"
 
 bool router_has_device(const char *name)
 {
@@ -65,27 +63,6 @@ bool router_has_a_way(const struct gm_datapath_config *config, enum gm_backend b
     return lan && (backend == GM_BACKEND_NONE || !lacks_uplink(config, backend, topology, text));
 }
 
-bool router_has_line(const struct router_report *report, const char *line)
-{
-    for (size_t i = 0; i < report->count; i++)
-        if (strcmp(report->lines[i], line) == 0)
-            return true;
-    return false;
-}
-
-void router_find(struct router_report *out, enum finding_effect kind, const char *format, ...)
-{
-    char line[ROUTER_TEXT_MAX];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(line, sizeof(line), format, args);
-    va_end(args);
-    if (out->count == ROUTER_LINE_MAX || router_has_line(out, line))
-        return;
-    out->kinds[out->count] = kind;
-    memcpy(out->lines[out->count++], line, sizeof(line));
-}
-
 void router_read_routes(struct topology *out, struct lan_routes *routes,
                         const struct gm_datapath_config *config)
 {
@@ -100,12 +77,12 @@ void router_read_topology(struct topology *out, const struct gm_datapath_config 
     router_read_routes(out, NULL, config);
 }
 
-const struct topology_link *router_link_to(const struct topology *topology, const struct addr *src,
-                                           const struct addr *dst)
+bool router_is_connected(const struct topology *topology, const struct addr *addr)
 {
-    const struct addr any = {.family = dst->family};
-    const struct route_query query = {src != NULL ? *src : any, *dst, .vrf = topology->vrf_index};
-    return addr_equal(dst, &any) ? NULL : topology_find_index(topology, route_lookup(&query));
+    for (size_t i = 0; i < topology->address_count; i++)
+        if (prefix_has(&topology->addresses[i].network, addr))
+            return true;
+    return false;
 }
 
 struct prefix router_network(const struct topology *topology, const char *device)

@@ -13,7 +13,7 @@ struct scenario {
     enum agent_condition expected;
     unsigned counters, display_only, drops; /* bits for the counters that keep growing */
     unsigned passages;
-    enum finding_effect finding;
+    enum host_finding_id finding;
     enum echo_verdict path;
     int certificate_days;
     const char *missing, *backend_fault, *state_file_error, *handover_problem, *limitation;
@@ -39,12 +39,12 @@ static const struct scenario scenarios[] = {
     {COND_SEQUENCE_AHEAD, .sequence_ahead = true},
     {COND_CERTIFICATE_EXPIRES, .certificate_days = 2},
     {COND_CERTIFICATE_EXPIRED, .certificate_days = -2},
-    {COND_ROUTER_BLOCKS, .has_finding = true, .finding = FINDING_BLOCKS},
-    {COND_ROUTER_BLOCKS, .has_finding = true, .finding = FINDING_BLOCKS_NEW,
+    {COND_ROUTER_BLOCKS, .has_finding = true, .finding = FINDING_FIREWALL_BLOCKS},
+    {COND_ROUTER_BLOCKS, .has_finding = true, .finding = FINDING_FIREWALL_BLOCKS_NEW,
      .passages = PASSAGE_BIT(PASSAGE_ARRIVED)},
-    {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_BLOCKS_NEW},
-    {COND_ROUTER_RISK, .has_finding = true, .finding = FINDING_RISK},
-    {COND_MODEM_IN_ACL, .has_finding = true, .finding = FINDING_MODEM},
+    {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_FIREWALL_BLOCKS_NEW},
+    {COND_ROUTER_RISK, .has_finding = true, .finding = FINDING_FLOW_OFFLOAD},
+    {COND_MODEM_IN_ACL, .has_finding = true, .finding = FINDING_MODEM_IN_ACL},
     {COND_BLACK_HOLE, .path = ECHO_BLACK_HOLE},
     {COND_PROBES_SILENT, .path = ECHO_SILENT},
     {COND_PROBES_ONE_WAY, .path = ECHO_SILENT, .counters = COUNTER(DECAPS)},
@@ -64,9 +64,9 @@ static const struct scenario scenarios[] = {
     {COND_FRAGMENTS, .fragments_lost = true},
     /* Forwarded traffic disproves a suspicion, but the router's own does not. */
     {NO_CONDITION, .outside_acl = true, .passages = PASSAGE_BIT(PASSAGE_FORWARDED_IN)},
-    {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_BLOCKS, .passages = ~0U,
+    {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_FIREWALL_BLOCKS, .passages = ~0U,
      .counters = COUNTER(ENCAPS) | COUNTER(DECAPS)},
-    {COND_ROUTER_BLOCKS, .has_finding = true, .finding = FINDING_BLOCKS,
+    {COND_ROUTER_BLOCKS, .has_finding = true, .finding = FINDING_FIREWALL_BLOCKS,
      .passages = ~0U}, /* only probes leave */
     {COND_UNPROTECTED, .outside_acl = true, .counters = COUNTER(ENCAPS) | COUNTER(DECAPS)},
     {NO_CONDITION, .path = ECHO_CLEAR, .counters = COUNTER(ENCAPS)},
@@ -129,11 +129,10 @@ static void take_sample(struct world *w, const struct scenario *s)
 /* Carries out the effects as the event loop does. Returns the first condition. */
 static enum agent_condition run(struct world *w, const struct scenario *s, unsigned periods)
 {
-    const struct router_report findings = {
+    const struct finding_list findings = {
         .count = s->has_finding,
-        .lines = {"the firewall drops ESP from wan0: nft insert rule inet filter input handle 12 iifname "
-                  "wan0 meta l4proto esp accept"},
-        .kinds = {s->finding}};
+        .items = {{s->finding, .text = "the firewall drops ESP from wan0: nft insert rule inet filter input "
+                                       "handle 12 iifname wan0 meta l4proto esp accept"}}};
     struct condition_list list = {0};
     while (periods-- > 0) {
         take_sample(w, s);
@@ -268,7 +267,7 @@ static void a_finding_does_not_explain_the_drops_of_a_firewall_reload(void **sta
 {
     (void)state;
     struct world *w = open_host();
-    struct scenario s = {.has_finding = true, .finding = FINDING_DROPS};
+    struct scenario s = {.has_finding = true, .finding = FINDING_TOO_MANY_UPLINKS};
     assert_int_equal(run(w, &s, SETTLE_PERIODS), COND_ROUTER_ADVICE);
     s.drops = DROP(ROUTE);
     sample.traffic.drops.repairs++;
@@ -286,9 +285,28 @@ static void a_requested_inspection_follows_the_one_in_progress(void **state)
         host_health_step(&health, &sample, NULL, &effects);
         assert_int_equal(effects.inspect, i == 0);
     }
-    host_health_on_inspected(&health, &(struct router_report){0}, 1, w->now_ms);
+    host_health_on_inspected(&health, &(struct finding_list){0}, 1, w->now_ms);
     host_health_step(&health, &sample, NULL, &effects);
     assert_true(effects.inspect);
+    world_close(w);
+}
+
+static void a_refresh_outlasts_an_older_inspection_and_is_logged_once(void **state)
+{
+    (void)state;
+    struct world *w = open_host();
+    const struct finding_list fast = {1, .items = {{FINDING_FORWARDING_OFF, .text = "fast"}}};
+    const struct finding_list slow = {1, .items = {{FINDING_MODEM_IN_ACL, .text = "slow"}}};
+    struct host_finding logged;
+    for (int i = 0; i < 2; i++) {
+        host_health_request_inspection(&health);
+        host_health_step(&health, &sample, nullptr, &effects);
+        assert_int_equal(host_health_on_refreshed(&health, &fast), i == 0);
+        host_health_on_inspected(&health, &slow, 1, w->now_ms);
+        assert_int_equal(health.evidence.findings.count, 2);
+        assert_int_equal(host_health_take_unlogged(&health, &logged), i == 0);
+        assert_string_equal(logged.text, "fast");
+    }
     world_close(w);
 }
 
@@ -302,6 +320,7 @@ int main(void)
         cmocka_unit_test(an_alarm_follows_the_loss_to_another_interface_or_peer),
         cmocka_unit_test(a_finding_does_not_explain_the_drops_of_a_firewall_reload),
         cmocka_unit_test(a_requested_inspection_follows_the_one_in_progress),
+        cmocka_unit_test(a_refresh_outlasts_an_older_inspection_and_is_logged_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* router_connections.h - finds the router's own connections that the agent's first start would cut off. */
-#ifndef GM_AGENT_CHECK_ROUTER_CONNECTIONS_H
-#define GM_AGENT_CHECK_ROUTER_CONNECTIONS_H
+#ifndef GM_AGENT_CLI_ROUTER_CONNECTIONS_H
+#define GM_AGENT_CLI_ROUTER_CONNECTIONS_H
 
 #include "gm-agent/host/topology.h"
 #include "gm-agent/member/learned.h"

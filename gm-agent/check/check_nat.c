@@ -1,11 +1,11 @@
-/* router_nat.c - finds source NAT rules that are meant for protected traffic, but that the user back end bypasses. */
+/* check_nat.c - finds source NAT rules that are meant for protected traffic, but that the user backend bypasses. */
 #include <stdio.h> /* libnftnl/expr.h names FILE */
 
 #include <libnftnl/expr.h>
 #include <linux/netfilter/nf_tables.h>
 #include <string.h>
 
-#include "gm-agent/check/router_checks.h"
+#include "gm-agent/check/advice.h"
 #include "gm-agent/firewall/firewall_parts.h"
 
 enum { TRANSLATION_MAX = 64, IPV4_LEN = 4 };
@@ -18,7 +18,7 @@ struct translation {
 static bool is_named(const struct nftnl_expr *e, uint16_t attribute, const char *name)
 {
     const char *found = nftnl_expr_get_str(e, attribute);
-    return found != NULL && strcmp(found, name) == 0;
+    return found != nullptr && strcmp(found, name) == 0;
 }
 
 /* The first address that the rule translates sources to. That of an xtables target follows its flags, and in
@@ -27,9 +27,9 @@ static bool read_target(struct nftnl_rule *rule, struct addr *out)
 {
     struct nftnl_expr_iter *all = nftnl_expr_iter_create(rule);
     bool translates = false;
-    *out = (struct addr){0};
-    for (struct nftnl_expr *e; all != NULL && (e = nftnl_expr_iter_next(all)) != NULL;) {
-        const uint8_t *value = NULL;
+    *out = (struct addr){};
+    for (struct nftnl_expr *e; all != nullptr && (e = nftnl_expr_iter_next(all)) != nullptr;) {
+        const uint8_t *value = nullptr;
         uint32_t len = 0, at = 0;
         if (is_named(e, NFTNL_EXPR_NAME, "immediate") && out->family == 0) {
             value = nftnl_expr_get(e, NFTNL_EXPR_IMM_DATA, &len);
@@ -41,10 +41,10 @@ static bool read_target(struct nftnl_rule *rule, struct addr *out)
             value = nftnl_expr_get(e, NFTNL_EXPR_TG_INFO, &len);
             at = nftnl_expr_get_u32(e, NFTNL_EXPR_TG_REV) == 0 ? 8 : 4;
         }
-        if (value != NULL && (at != 0 ? len >= at + IPV4_LEN : len == IPV4_LEN))
+        if (value != nullptr && (at != 0 ? len >= at + IPV4_LEN : len == IPV4_LEN))
             *out = addr_v4(value[at], value[at + 1], value[at + 2], value[at + 3]);
     }
-    if (all != NULL)
+    if (all != nullptr)
         nftnl_expr_iter_destroy(all);
     return translates && out->family != 0;
 }
@@ -62,7 +62,7 @@ static bool is_uplink_address(const struct topology *topology, const struct addr
 static bool may_translate(struct firewall *firewall, const struct translation *all, size_t count,
                           const struct addr *to, const char *device, const struct selector *entry)
 {
-    const struct firewall_packet packet = router_packet(NULL, device, entry);
+    const struct firewall_packet packet = advice_packet(nullptr, device, entry);
     struct firewall_verdict verdict;
     for (size_t i = 0; i < count; i++)
         if (addr_equal(&all[i].to, to) &&
@@ -84,27 +84,27 @@ static bool is_bypassed(struct firewall *firewall, const struct gm_datapath_conf
     return false;
 }
 
-void router_look_nat(const struct router_check *check)
+void check_nat(const struct check *check)
 {
     struct translation all[TRANSLATION_MAX];
-    struct firewall *firewall = check->firewall;
-    const struct gm_datapath_config *config = check->config;
+    struct firewall *firewall = check->facts->firewall;
+    const struct gm_datapath_config *config = check->router.config;
     char text[ADDR_TEXT_MAX];
     size_t found = 0;
-    if (!backend_traits(check->backend)->uses_tun)
+    if (firewall == nullptr || !backend_traits(check->router.backend)->uses_tun)
         return;
     for (size_t i = 0; i < firewall->rule_count && found < TRANSLATION_MAX; i++) {
         all[found].rule = firewall->rules[i];
         found += read_target(all[found].rule, &all[found].to) &&
-                 !is_uplink_address(check->topology, &all[found].to);
+                 !is_uplink_address(check->router.topology, &all[found].to);
     }
     for (size_t i = 0; i < found; i++)
-        for (size_t k = 0; k < check->acl_count; k++)
-            if (is_bypassed(firewall, config, all, found, &all[i].to, &check->acl[k])) {
-                router_say(check->out,
-                           "source NAT to %s does not apply to protected traffic, which leaves through %s: "
-                           "add the same rule for that interface",
-                           addr_format(&all[i].to, text), config->tun);
+        for (size_t k = 0; k < check->router.acl_count; k++)
+            if (is_bypassed(firewall, config, all, found, &all[i].to, &check->router.acl[k])) {
+                finding_add(check->out, FINDING_SOURCE_NAT_BYPASSED,
+                            "source NAT to %s does not apply to protected traffic, which leaves through %s: "
+                            "add the same rule for that interface",
+                            addr_format(&all[i].to, text), config->tun);
                 break;
             }
 }

@@ -1,5 +1,5 @@
 /* own_flows.c - lists sockets, tunnel interfaces and name servers as flows. */
-#include "gm-agent/check/own_flows.h"
+#include "gm-agent/site/own_flows.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/rtnetlink.h>

@@ -1,7 +1,7 @@
 /* own_flows.h - the traffic that the router itself terminates: sockets, tunnels and name resolution.
  * Reads /proc, /etc/resolv.conf and netlink, and sends no packet. */
-#ifndef GM_AGENT_CHECK_OWN_FLOWS_H
-#define GM_AGENT_CHECK_OWN_FLOWS_H
+#ifndef GM_AGENT_SITE_OWN_FLOWS_H
+#define GM_AGENT_SITE_OWN_FLOWS_H
 
 #include "proto/group/selector.h"
 

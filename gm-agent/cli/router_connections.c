@@ -1,14 +1,15 @@
-#include "gm-agent/check/router_connections.h"
+#include "gm-agent/cli/router_connections.h"
 
 #include <stdio.h>
 
 #include "base/text/ip_protocol.h"
-#include "gm-agent/check/own_flows.h"
-#include "gm-agent/check/router_checks.h"
 #include "gm-agent/datapath/packet/own_traffic.h"
 #include "gm-agent/datapath/packet/selector_text.h"
 #include "gm-agent/datapath/policy_build.h"
+#include "gm-agent/host/route_lookup.h"
 #include "gm-agent/member/exemptions.h"
+#include "gm-agent/site/own_flows.h"
+#include "gm-agent/site/router.h"
 
 enum { NOTICE_MAX = 64, DHCP_SERVER_PORT = 67, DHCP_CLIENT_PORT = 68, DHCP6_CLIENT_PORT = 546 };
 
@@ -66,7 +67,8 @@ static bool is_inside(const struct own_check *check, const struct selector *flow
              prefix_covers(&address->network, &flow->dst)))
             return true;
     }
-    const struct topology_link *link = router_link_to(topology, &flow->src.addr, &flow->dst.addr);
+    const struct route_query query = {flow->src.addr, flow->dst.addr, .vrf = topology->vrf_index};
+    const struct topology_link *link = topology_find_index(topology, route_lookup(&query));
     return link != NULL && link->role == LINK_LAN;
 }
 

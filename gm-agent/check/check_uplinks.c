@@ -1,0 +1,116 @@
+/* check_uplinks.c - checks the interfaces, and the routes through the uplinks. */
+#include "gm-agent/check/subjects.h"
+#include "gm-agent/datapath/kernel/xfrm_site.h"
+
+static void check_routes(const struct check *check)
+{
+    const struct gm_datapath_config *config = check->router.config;
+    const struct topology *topology = check->router.topology;
+    const bool routed = check_wan_is_routed(topology);
+    const char *unlisted = nullptr;
+    size_t uplinks = 1 + config->more_wan_count;
+    for (size_t i = 0; i < topology->link_count; i++) {
+        const struct topology_link *link = &topology->links[i];
+        if (link->role != LINK_TRANSIT)
+            continue;
+        unlisted = unlisted != nullptr ? unlisted : link->name;
+        uplinks += link->up;
+        if (uplinks > XFRM_UPLINK_MAX && check->router.backend == GM_BACKEND_XFRM)
+            finding_add(check->out, FINDING_TOO_MANY_UPLINKS,
+                        "xfrm serves only %d uplinks, so protected traffic is dropped on the others: "
+                        "add those that must carry it to datapath.wan",
+                        XFRM_UPLINK_MAX);
+        if (link->has_route[0] && (!routed || link->index == topology->default_route[0].index) &&
+            facts_device(check->facts, link->name)->forwarding == '0' && check_a_lan_forwards(check))
+            finding_add(check->out, FINDING_UPLINK_NOT_FORWARDING,
+                        "the uplink %s does not forward, so traffic from it fails: sysctl -w "
+                        "net/ipv4/conf/%s/forwarding=1",
+                        link->name, link->name);
+    }
+    if (check->router.backend != GM_BACKEND_USER || routed || topology_find(topology, config->wan) == nullptr)
+        return;
+    if (unlisted != nullptr)
+        finding_add(check->out, FINDING_ONLY_UNLISTED_ROUTE,
+                    "no route uses %s, so ESP follows the routes through unlisted interfaces such as %s",
+                    config->wan, unlisted);
+    else
+        finding_add(
+            check->out, FINDING_NO_UPLINK_ROUTE,
+            "no route uses %s, the uplink for all protected traffic: ip route add default via GATEWAY "
+            "dev %s metric 500",
+            config->wan, config->wan);
+}
+
+static void check_unlisted(const struct check *check)
+{
+    const struct topology *topology = check->router.topology;
+    for (size_t i = 0; i < topology->address_count; i++) {
+        const struct prefix *network = &topology->addresses[i].network;
+        const struct topology_link *link = &topology->links[topology->addresses[i].link];
+        const struct selector flow = {.src.addr.family = network->addr.family, .dst = *network};
+        if (!topology_may_be_forgotten_lan(link))
+            continue;
+        if (link->role == LINK_TRANSIT || router_protects(&check->router, &flow, &(struct selector){}))
+            finding_add(check->out, FINDING_UNLISTED_LAN,
+                        "protected cleartext is blocked on %s, which is not listed: add it to datapath.lan "
+                        "if it is inside the site, otherwise to datapath.wan",
+                        link->name);
+    }
+}
+
+/* With "xfrm", inbound ESP is addressed to the router when its source is checked. A policy rule for the LAN then
+ * does not lead past a blackhole route. */
+static void check_rejects(const struct check *check)
+{
+    const struct topology *topology = check->router.topology;
+    const struct addr *own = topology_ipv4_of(topology, topology_find(topology, check->router.config->wan));
+    struct selector flow;
+    char text[PREFIX_TEXT_MAX];
+    for (size_t i = 0; i < topology->reject_count && own != nullptr; i++) {
+        if (!router_protects(&check->router,
+                             &(struct selector){.src.addr.family = AF_INET, .dst = topology->rejects[i]},
+                             &flow))
+            continue;
+        const struct topology_link *link =
+            check_link_to(check, topology_lan_address(topology, &flow.src), &flow.dst.addr);
+        if (link != nullptr && topology_is_uplink(link) &&
+            check_link_to(check, own, &flow.dst.addr) == nullptr && check_rp_filter(check, link->name) > '0')
+            finding_add(check->out, FINDING_RP_FILTER_REJECT_ROUTE,
+                        "rp_filter drops ESP from %s, to which only the LAN has a route: set it to 0 for %s "
+                        "and for all",
+                        prefix_format(&flow.dst, text), link->name);
+    }
+}
+
+void check_uplinks(const struct check *check)
+{
+    if (check->router.backend == GM_BACKEND_XFRM)
+        check_rejects(check);
+    check_routes(check);
+    check_unlisted(check);
+}
+
+/* Reports the interfaces that are missing, and unlisted ones that deserve a warning but may be intended. */
+void check_interfaces(const struct check *check)
+{
+    const struct gm_datapath_config *config = check->router.config;
+    for (size_t i = 0; i <= config->more_wan_count; i++)
+        if (!facts_device(check->facts, gm_config_wan(config, i))->exists)
+            finding_add(check->out, FINDING_INTERFACE_MISSING,
+                        "the WAN interface %s does not exist: see ip -br link", gm_config_wan(config, i));
+    for (size_t i = 0; i < config->lan_count; i++)
+        if (!facts_device(check->facts, config->lan[i])->exists)
+            finding_add(check->out, FINDING_INTERFACE_MISSING,
+                        "the LAN interface %s does not exist: see ip -br link", config->lan[i]);
+    for (size_t i = 0; i < check->router.topology->address_count; i++) {
+        const struct topology_link *link =
+            &check->router.topology->links[check->router.topology->addresses[i].link];
+        if (config->enable_forwarding && (link->role == LINK_STUB || link->role == LINK_TRANSIT) &&
+            !(link->has_default[0] || link->has_default[1]) && !link->loopback && !link->on_lan &&
+            facts_device(check->facts, link->name)->forwarding == '0')
+            finding_add(check->out, FINDING_UNLISTED_GETS_FORWARDING,
+                        "with forwarding, packets can be routed to and from %s: add it to "
+                        "datapath.lan or datapath.wan, or block that traffic in the firewall",
+                        link->name);
+    }
+}
