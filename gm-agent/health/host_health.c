@@ -204,11 +204,14 @@ bool host_health_on_refreshed(struct host_health *health, const struct finding_l
     return true;
 }
 
-bool host_health_take_unlogged(struct host_health *health, struct host_finding *out)
+bool host_health_take_unlogged(struct host_health *health, bool with_notes, struct host_finding *out)
 {
     struct finding_list *findings = &health->evidence.findings;
     for (struct host_finding *f = findings->items; f < findings->items + findings->count; f++) {
-        if (f->is_logged || finding_table[f->id].scope != CHECK_FAST)
+        const enum agent_condition condition = host_conditions_of_finding(&health->evidence, f);
+        const bool is_fault = agent_condition_table[condition].state >= AGENT_DEGRADED;
+        const bool is_wanted_note = with_notes && finding_table[f->id].scope == CHECK_FAST;
+        if (f->is_logged || !(is_fault || is_wanted_note))
             continue;
         f->is_logged = true;
         *out = *f;

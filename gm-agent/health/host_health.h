@@ -26,7 +26,7 @@ struct host_health {
     bool worked; /* The data path had keys at the start of the period. */
 
     bool inspection_wanted, inspecting;
-    bool was_refreshed; /* since the latest inspection started */
+    bool was_refreshed;     /* since the latest inspection started */
     uint64_t inspected_acl; /* a digest */
     unsigned periods_since_inspection;
     uint64_t rest_until_ms; /* No periodic inspection starts earlier. */
@@ -51,8 +51,9 @@ void host_health_on_inspected(struct host_health *health, const struct finding_l
                               uint64_t cpu_ms, uint64_t now_ms);
 /* Accepts the result of the fast checks. Returns true if it has changed the findings. */
 bool host_health_on_refreshed(struct host_health *health, const struct finding_list *findings);
-/* Returns each fast finding once, for the log, and false if none is left. */
-bool host_health_take_unlogged(struct host_health *health, struct host_finding *out);
+/* Returns each finding once, for the log: when it has become a fault or, with_notes, as soon as a fast check finds
+ * it. Returns false if none is left. */
+bool host_health_take_unlogged(struct host_health *health, bool with_notes, struct host_finding *out);
 
 /* Lists all conditions of the member, including those of its protocol state. The first is the verdict. */
 void host_health_conditions(const struct host_health *health, const struct host_sample *sample,

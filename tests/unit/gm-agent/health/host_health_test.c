@@ -304,8 +304,24 @@ static void a_refresh_outlasts_an_older_inspection_and_is_logged_once(void **sta
         assert_int_equal(host_health_on_refreshed(&health, &fast), i == 0);
         host_health_on_inspected(&health, &slow, 1, w->now_ms);
         assert_int_equal(health.evidence.findings.count, 2);
-        assert_int_equal(host_health_take_unlogged(&health, &logged), i == 0);
+        assert_int_equal(host_health_take_unlogged(&health, true, &logged), i == 0);
         assert_string_equal(logged.text, "fast");
+    }
+    world_close(w);
+}
+
+static void a_firewall_finding_is_logged_once_when_it_becomes_a_fault(void **state)
+{
+    (void)state;
+    struct world *w = open_host();
+    struct scenario s = {.has_finding = true, .finding = FINDING_FIREWALL_BLOCKS_NEW};
+    struct host_finding logged;
+    assert_int_equal(run(w, &s, SETTLE_PERIODS), COND_ROUTER_ADVICE);
+    assert_false(host_health_take_unlogged(&health, true, &logged));
+    s.passages = PASSAGE_BIT(PASSAGE_ARRIVED);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(run(w, &s, SETTLE_PERIODS), COND_ROUTER_BLOCKS);
+        assert_int_equal(host_health_take_unlogged(&health, false, &logged), i == 0);
     }
     world_close(w);
 }
@@ -321,6 +337,7 @@ int main(void)
         cmocka_unit_test(a_finding_does_not_explain_the_drops_of_a_firewall_reload),
         cmocka_unit_test(a_requested_inspection_follows_the_one_in_progress),
         cmocka_unit_test(a_refresh_outlasts_an_older_inspection_and_is_logged_once),
+        cmocka_unit_test(a_firewall_finding_is_logged_once_when_it_becomes_a_fault),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
