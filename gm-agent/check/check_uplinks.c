@@ -1,4 +1,6 @@
 /* check_uplinks.c - checks the interfaces, and the routes through the uplinks. */
+#include <string.h>
+
 #include "gm-agent/check/subjects.h"
 #include "gm-agent/datapath/kernel/xfrm_site.h"
 
@@ -18,8 +20,8 @@ static void check_routes(const struct check *check)
         if (uplinks > XFRM_UPLINK_MAX && check->router.backend == GM_BACKEND_XFRM)
             finding_add(check->out, FINDING_TOO_MANY_UPLINKS,
                         "xfrm serves only %d uplinks, so protected traffic is dropped on the others: "
-                        "add those that must carry it to datapath.wan",
-                        XFRM_UPLINK_MAX);
+                        "list those that must carry it with %s interface wan NAME",
+                        XFRM_UPLINK_MAX, config->command);
         if (link->has_route[0] && (!routed || link->index == topology->default_route[0].index) &&
             facts_device(check->facts, link->name)->forwarding == '0' && check_a_lan_forwards(check))
             finding_add(check->out, FINDING_UPLINK_NOT_FORWARDING,
@@ -41,6 +43,20 @@ static void check_routes(const struct check *check)
             config->wan, config->wan);
 }
 
+static void report_unlisted(const struct check *check, enum host_finding_id id,
+                            const struct topology_link *link)
+{
+    struct host_finding *added = finding_add(
+        check->out, id,
+        "protected traffic is blocked on %s: it is not listed, so if it is inside the site, run %s "
+        "interface lan %s (for an uplink, replace lan with wan)",
+        link->name, check->router.config->command, link->name);
+    if (added != nullptr)
+        memcpy(added->unlisted, link->name, sizeof(added->unlisted));
+}
+
+/* An interface that leads to other routers may have protected hosts behind it, or be an uplink. The guard's drops
+ * show which, but not before the step to passive mode. */
 static void check_unlisted(const struct check *check)
 {
     const struct topology *topology = check->router.topology;
@@ -48,14 +64,15 @@ static void check_unlisted(const struct check *check)
         const struct prefix *network = &topology->addresses[i].network;
         const struct topology_link *link = &topology->links[topology->addresses[i].link];
         const struct selector flow = {.src.addr.family = network->addr.family, .dst = *network};
-        if (!topology_may_be_forgotten_lan(link))
-            continue;
-        if (link->role == LINK_TRANSIT || router_protects(&check->router, &flow, &(struct selector){}))
-            finding_add(check->out, FINDING_UNLISTED_LAN,
-                        "protected cleartext is blocked on %s, which is not listed: add it to datapath.lan "
-                        "if it is inside the site, otherwise to datapath.wan",
-                        link->name);
+        if (topology_may_be_forgotten_lan(link) &&
+            router_protects(&check->router, &flow, &(struct selector){}))
+            report_unlisted(check, FINDING_UNLISTED_LAN, link);
     }
+    for (const struct topology_link *link = topology->links; link < topology->links + topology->link_count;
+         link++)
+        if (link->role == LINK_TRANSIT && link->has_address && topology_may_be_forgotten_lan(link))
+            report_unlisted(
+                check, check->router.sends_cleartext ? FINDING_UNLISTED_LAN : FINDING_UNLISTED_ROUTER, link);
 }
 
 /* With "xfrm", inbound ESP is addressed to the router when its source is checked. A policy rule for the LAN then
@@ -108,9 +125,10 @@ void check_interfaces(const struct check *check)
         if (config->enable_forwarding && (link->role == LINK_STUB || link->role == LINK_TRANSIT) &&
             !(link->has_default[0] || link->has_default[1]) && !link->loopback && !link->on_lan &&
             facts_device(check->facts, link->name)->forwarding == '0')
-            finding_add(check->out, FINDING_UNLISTED_GETS_FORWARDING,
-                        "with forwarding, packets can be routed to and from %s: add it to "
-                        "datapath.lan or datapath.wan, or block that traffic in the firewall",
-                        link->name);
+            finding_add(
+                check->out, FINDING_UNLISTED_GETS_FORWARDING,
+                "with forwarding, packets can be routed to and from %s: block that traffic in the firewall, "
+                "or run %s interface lan %s (for an uplink, replace lan with wan)",
+                link->name, config->command, link->name);
     }
 }

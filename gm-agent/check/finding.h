@@ -41,6 +41,7 @@ extern const struct finding_info finding_table[HOST_FINDING_COUNT];
 struct host_finding {
     enum host_finding_id id;
     bool is_logged;
+    char unlisted[GM_DEVICE_MAX]; /* An unlisted interface that may be a LAN, or empty. */
     char text[ROUTER_TEXT_MAX];
 };
 

@@ -7,8 +7,6 @@
 #include "base/clock.h"
 #include "gm-agent/check/check.h"
 
-enum { REFRESH_INTERVAL_MS = 300000 };
-
 /* The firewall is interpreted in the thread pool, on the constant configuration and copies of the loop's state. */
 struct inspection {
     uv_work_t work;
@@ -101,7 +99,6 @@ void health_monitor_refresh(struct health_monitor *monitor)
 {
     const struct router_check check = datapath_driver_router_check(monitor->sampler->datapath);
     struct finding_list findings;
-    monitor->refresh_due_ms = clock_mono_ms(&clock_system) + REFRESH_INTERVAL_MS;
     check_run(&check, CHECK_FAST, &findings);
     if (host_health_on_refreshed(&monitor->health, &findings))
         health_monitor_inspect(monitor);

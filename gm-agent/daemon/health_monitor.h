@@ -10,7 +10,6 @@ struct health_monitor {
     void *context;
     struct host_health health;
     bool wants_meter;
-    uint64_t refresh_due_ms; /* The owner should call health_monitor_refresh then. */
     uv_timer_t timer;
 };
 

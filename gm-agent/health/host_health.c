@@ -31,10 +31,21 @@ static bool has_finding(const struct host_health *health, enum finding_evidence 
 }
 
 /* A firewall reload drops a few packets, which have nothing to do with any finding. */
-static bool finding_explains_drops(const struct host_health *health, const struct host_sample *sample)
+static bool finding_explains_drops(const struct host_health *health, const struct host_sample *sample,
+                                   const struct condition_list *symptoms)
 {
     return sample->traffic.drops.repairs == health->period_start.drops.repairs &&
-           (has_finding(health, EVIDENCE_NO_DROPS) || has_finding(health, EVIDENCE_TRAFFIC));
+           (condition_find(symptoms, COND_DROPS_UNLISTED) != nullptr ||
+            has_finding(health, EVIDENCE_NO_DROPS) || has_finding(health, EVIDENCE_TRAFFIC));
+}
+
+static void find_unlisted_drops(const struct host_health *health, const struct traffic_sample *before,
+                                const struct traffic_sample *now, struct condition_list *out)
+{
+    const struct finding_list *findings = &health->evidence.findings;
+    for (const struct host_finding *f = findings->items; f < findings->items + findings->count; f++)
+        if (traffic_drops_on(before, now, f->unlisted))
+            condition_add(out, COND_DROPS_UNLISTED, "%s", f->text);
 }
 
 static void watch_traffic(struct host_health *health, const struct host_sample *sample)
@@ -46,7 +57,8 @@ static void watch_traffic(struct host_health *health, const struct host_sample *
     const bool works = agent_datapath_report(sample->agent, &why) == REPORT_DATAPATH_WORKS;
     if (works && health->worked) {
         traffic_symptoms(&health->period_start, &sample->traffic, true, &symptoms);
-        traffic_watch_update(watch, &symptoms, finding_explains_drops(health, sample));
+        find_unlisted_drops(health, &health->period_start, &sample->traffic, &symptoms);
+        traffic_watch_update(watch, &symptoms, finding_explains_drops(health, sample, &symptoms));
         traffic_watch_hold(watch, &symptoms, &health->period_start, &sample->traffic,
                            gm_reports_interval_ms(&sample->agent->reports));
     } else {
@@ -244,6 +256,7 @@ void host_health_symptoms(const struct host_health *health, const struct traffic
 {
     out->count = 0;
     traffic_symptoms(before, &sample->traffic, agent_has_access(sample->agent, sample->traffic.at_ms), out);
+    find_unlisted_drops(health, before, &sample->traffic, out);
     if (health->inspecting && health->evidence.findings.count == 0)
         condition_add(out, COND_ROUTER_ADVICE, "cannot read the firewall rules in time");
 }

@@ -49,11 +49,15 @@ static void describe_problem(struct agent *agent, struct member_report *report)
     if (why[0] == '\0' || worst.id == COND_REPLACED)
         why = worst.reason;
     /* A finding about the router ends with a command, which would do harm if it were truncated. */
-    const bool is_finding =
-        why == worst.reason && (worst.id == COND_ROUTER_BLOCKS || worst.id == COND_ROUTER_RISK);
+    const bool is_unlisted =
+        why == worst.reason && (worst.id == COND_UNLISTED || worst.id == COND_DROPS_UNLISTED);
+    const bool is_finding = is_unlisted || (why == worst.reason &&
+                                            (worst.id == COND_ROUTER_BLOCKS || worst.id == COND_ROUTER_RISK));
     const char *command = is_finding && strlen(why) >= sizeof(report->why) ? strstr(why, ": ") : NULL;
     const int len = command != NULL ? (int)(command - why) : (int)strlen(why);
-    if (snprintf(report->why, sizeof(report->why), "%.*s", len, why) >= (int)sizeof(report->why))
+    const char *advice =
+        is_unlisted && command != NULL ? ": list it with gm-agent interface lan|wan NAME" : "";
+    if (snprintf(report->why, sizeof(report->why), "%.*s%s", len, why, advice) >= (int)sizeof(report->why))
         memcpy(report->why + sizeof(report->why) - sizeof("..."), "...", sizeof("..."));
     agent->health.reported = worst.id;
 }

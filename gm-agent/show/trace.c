@@ -274,7 +274,7 @@ static void from_lan(struct walk *w)
         drop(w, DP_NO_KEY, "this member is closed until it has a policy");
     else if (w->policy.action == POLICY_PROTECT && egress != NULL && topology_is_local(egress) &&
              w->state.backend == GM_BACKEND_XFRM)
-        drop(w, DP_NO_KEY, "it is routed through an interface that is not listed in datapath.wan");
+        drop(w, DP_NO_KEY, "its route uses no uplink; list one with gm-agent interface wan NAME");
     else if (w->policy.action == POLICY_PROTECT)
         protect(w);
     else if (permitted)

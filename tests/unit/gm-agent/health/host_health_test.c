@@ -45,6 +45,7 @@ static const struct scenario scenarios[] = {
     {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_FIREWALL_BLOCKS_NEW},
     {COND_ROUTER_RISK, .has_finding = true, .finding = FINDING_FLOW_OFFLOAD},
     {COND_MODEM_IN_ACL, .has_finding = true, .finding = FINDING_MODEM_IN_ACL},
+    {COND_UNLISTED, .has_finding = true, .finding = FINDING_UNLISTED_LAN},
     {COND_BLACK_HOLE, .path = ECHO_BLACK_HOLE},
     {COND_PROBES_SILENT, .path = ECHO_SILENT},
     {COND_PROBES_ONE_WAY, .path = ECHO_SILENT, .counters = COUNTER(DECAPS)},
@@ -131,8 +132,9 @@ static enum agent_condition run(struct world *w, const struct scenario *s, unsig
 {
     const struct finding_list findings = {
         .count = s->has_finding,
-        .items = {{s->finding, .text = "the firewall drops ESP from wan0: nft insert rule inet filter input "
-                                       "handle 12 iifname wan0 meta l4proto esp accept"}}};
+        .items = {{s->finding, .unlisted = "eth2",
+                   .text = "the firewall drops ESP from wan0: nft insert rule inet filter input "
+                           "handle 12 iifname wan0 meta l4proto esp accept"}}};
     struct condition_list list = {0};
     while (periods-- > 0) {
         take_sample(w, s);
@@ -326,6 +328,18 @@ static void a_firewall_finding_is_logged_once_when_it_becomes_a_fault(void **sta
     world_close(w);
 }
 
+static void an_unlisted_interface_fails_only_with_drops_of_its_own(void **state)
+{
+    (void)state;
+    struct world *w = open_host();
+    const struct scenario s = {.has_finding = true, .finding = FINDING_UNLISTED_LAN, .drops = DROP(INBOUND)};
+    snprintf(sample.traffic.drops.inbound_interface, GUARD_INTERFACES_MAX, "wan0, eth22");
+    assert_int_equal(run(w, &s, SETTLE_PERIODS), COND_UNLISTED);
+    snprintf(sample.traffic.drops.inbound_interface, GUARD_INTERFACES_MAX, "wan0, eth2");
+    assert_int_equal(run(w, &s, 1), COND_DROPS_UNLISTED);
+    world_close(w);
+}
+
 int main(void)
 {
     world_trace();
@@ -338,6 +352,7 @@ int main(void)
         cmocka_unit_test(a_requested_inspection_follows_the_one_in_progress),
         cmocka_unit_test(a_refresh_outlasts_an_older_inspection_and_is_logged_once),
         cmocka_unit_test(a_firewall_finding_is_logged_once_when_it_becomes_a_fault),
+        cmocka_unit_test(an_unlisted_interface_fails_only_with_drops_of_its_own),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
