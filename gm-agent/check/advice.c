@@ -39,6 +39,16 @@ struct firewall_packet advice_packet(const char *in, const char *out, const stru
     return packet;
 }
 
+struct prefix advice_host(struct prefix network)
+{
+    static const uint8_t filler[] = {203, 181, 173, 157};
+    uint8_t mask[16];
+    prefix_mask(&network, mask);
+    for (size_t i = 0; i < addr_len(&network.addr); i++)
+        network.addr.bytes[i] |= (uint8_t)(filler[i % sizeof(filler)] & ~mask[i]);
+    return (struct prefix){network.addr, (uint8_t)(8 * addr_len(&network.addr))};
+}
+
 /* These programs replace their rules at each reload, so a command that inserts one would not last. */
 static const char *manager_of(const struct firewall *firewall, const struct firewall_place *at)
 {
@@ -48,6 +58,18 @@ static const char *manager_of(const struct firewall *firewall, const struct fire
     return strcmp(at->table, "firewalld") == 0 ? "firewalld" : nullptr;
 }
 
+static bool is_legacy(const struct firewall_place *at)
+{
+    return strncmp(at->table, FIREWALL_LEGACY, sizeof(FIREWALL_LEGACY) - 1) == 0;
+}
+
+static bool is_iptables(const struct firewall_place *at)
+{
+    const bool has_table = strcmp(at->table, "filter") == 0 || strcmp(at->table, "nat") == 0;
+    return is_legacy(at) ||
+           (strcmp(at->family, "ip") == 0 && has_table && at->chain[0] >= 'A' && at->chain[0] <= 'Z');
+}
+
 /* Reports "what: COMMAND" in the syntax of the program that wrote the table. in may be nullptr. */
 static struct host_finding *name_rule(const struct check *check, enum host_finding_id id, const char *what,
                                       const struct firewall_place *at, const char *in, const char *nft,
@@ -55,19 +77,16 @@ static struct host_finding *name_rule(const struct check *check, enum host_findi
 {
     struct firewall *firewall = check->facts->firewall;
     struct host_finding *added;
-    const bool legacy = strncmp(at->table, FIREWALL_LEGACY, sizeof(FIREWALL_LEGACY) - 1) == 0;
-    bool old = strcmp(at->family, "ip") == 0 &&
-               (strcmp(at->table, "filter") == 0 || strcmp(at->table, "nat") == 0) && at->chain[0] >= 'A' &&
-               at->chain[0] <= 'Z';
+    const bool legacy = is_legacy(at), old = is_iptables(at);
     const bool hidden = at->master != nullptr && in != nullptr && strcmp(in, at->master) != 0;
-    const char *key = legacy || old ? "-i" : hidden ? "meta sdifname" : "iifname";
+    const char *key = old ? "-i" : hidden ? "meta sdifname" : "iifname";
     char input[ROUTER_TEXT_MAX / 4] = "";
     if (in != nullptr)
         snprintf(input, sizeof(input), "%s %s ", key, in);
     const struct firewall_position *remedy = &at->remedy;
     const bool appends = remedy->kind == POSITION_LAST;
     char position[sizeof(" handle 18446744073709551615")] = "";
-    if (remedy->kind == POSITION_BEFORE_RULE && (legacy || old))
+    if (remedy->kind == POSITION_BEFORE_RULE && old)
         snprintf(position, sizeof(position), " %u", firewall_rule_number(firewall, remedy->rule));
     else if (remedy->kind == POSITION_BEFORE_RULE)
         snprintf(position, sizeof(position), " handle %" PRIu64,
@@ -80,12 +99,12 @@ static struct host_finding *name_rule(const struct check *check, enum host_findi
         added = finding_add(check->out, id,
                             "%s: chain %s is shared, so add a rule by hand; see docs/network/firewall.md",
                             what, remedy->chain);
-    else if ((legacy || old) && hidden) /* A rule for the VRF device would also open the uplinks. */
+    else if (old && hidden) /* A rule for the VRF device would also open the uplinks. */
         added =
             finding_add(check->out, id,
                         "%s: iptables sees the VRF %s as its input interface; see docs/network/firewall.md",
                         what, at->master);
-    else if (legacy || old)
+    else if (old)
         added = finding_add(check->out, id, "%s: iptables%s -t %s %s %s%s %s%s -j ACCEPT", what,
                             legacy ? "-legacy" : "", at->table + (legacy ? strlen(FIREWALL_LEGACY) : 0),
                             appends ? "-A" : "-I", remedy->chain, position, input, iptables);
@@ -170,4 +189,29 @@ struct host_finding *advice_path(const struct check *check, enum host_finding_id
     /* The output interface of a packet that is about to be encrypted changes when an uplink fails. */
     return name_rule(check, id, what, &at, packet->in, packet->to_ipsec ? nft_match + 1 : nft,
                      packet->to_ipsec ? old_match + 1 : old);
+}
+
+void advice_guests(const struct check *check, const struct topology_address *guests,
+                   const struct firewall_place *at, const struct addr *to)
+{
+    const char *bridge = check->router.topology->links[guests->link].name;
+    const bool is_xfrm = check->router.backend == GM_BACKEND_XFRM;
+    const char *tun = is_xfrm ? "" : check->router.config->tun;
+    char network[PREFIX_TEXT_MAX], address[ADDR_TEXT_MAX];
+    prefix_format(&guests->network, network);
+    addr_format(to, address);
+    if (is_iptables(at))
+        finding_add(
+            check->out, FINDING_GUESTS_MASQUERADED,
+            "masquerading cuts the guests on %s off from other sites: iptables%s -t nat -I %s -s %s %s%s "
+            "-j SNAT --to-source %s",
+            bridge, is_legacy(at) ? "-legacy" : "", at->chain, network,
+            is_xfrm ? "-m policy --dir out --pol ipsec" : "-o ", tun, address);
+    else
+        finding_add(
+            check->out, FINDING_GUESTS_MASQUERADED,
+            "masquerading cuts the guests on %s off from other sites: nft insert rule %s %s %s ip saddr %s "
+            "%s%s snat ip to %s",
+            bridge, at->family, at->table, at->chain, network, is_xfrm ? "rt ipsec exists" : "oifname ", tun,
+            address);
 }

@@ -19,17 +19,6 @@ struct path {
     struct selector hosts; /* All traffic of the LAN in this direction. */
 };
 
-/* An address of the network that no rule is likely to name. */
-static struct prefix ordinary_host(struct prefix network)
-{
-    static const uint8_t filler[] = {203, 181, 173, 157};
-    uint8_t mask[16];
-    prefix_mask(&network, mask);
-    for (size_t i = 0; i < addr_len(&network.addr); i++)
-        network.addr.bytes[i] |= (uint8_t)(filler[i % sizeof(filler)] & ~mask[i]);
-    return (struct prefix){network.addr, (uint8_t)(8 * addr_len(&network.addr))};
-}
-
 static struct firewall_packet as_shown(const struct path *path, struct firewall_packet packet)
 {
     *(path->inbound ? &packet.in : &packet.out) = path->shown;
@@ -96,8 +85,8 @@ static bool is_internet_line(const struct check *check, const struct path *path,
 static struct firewall_packet ordinary_packet(const struct check *check, const struct path *path,
                                               struct selector flow)
 {
-    flow.src = ordinary_host(flow.src);
-    flow.dst = ordinary_host(flow.dst);
+    flow.src = advice_host(flow.src);
+    flow.dst = advice_host(flow.dst);
     flow.src_port = flow.src_port != 0 ? flow.src_port : ORDINARY_PORT;
     flow.dst_port = flow.dst_port != 0 ? flow.dst_port : ORDINARY_PORT;
     struct firewall_packet packet = path->inbound ? advice_packet(path->uplink, path->lan, &flow)

@@ -10,22 +10,6 @@
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/firewall/firewall_parts.h"
 
-/* With "xfrm", outbound packets show the first listed uplink that is up, whichever uplink they take.
- * If none is up, they show the one with the preferred default route. */
-static const char *shown_uplink(const struct check *check, const char *uplink)
-{
-    const struct topology *topology = check->router.topology;
-    if (check->router.backend != GM_BACKEND_XFRM)
-        return uplink;
-    for (size_t i = 0; i <= check->router.config->more_wan_count; i++) {
-        const struct topology_link *link = topology_find(topology, gm_config_wan(check->router.config, i));
-        if (link != nullptr && link->up)
-            return link->name;
-    }
-    const struct topology_link *preferred = topology_find_index(topology, topology->default_route[0].index);
-    return preferred != nullptr && preferred->role == LINK_TRANSIT ? preferred->name : uplink;
-}
-
 static bool may_forward(const struct check *check, const struct firewall_packet *packet)
 {
     return !firewall_drops(check->facts->firewall, NF_INET_FORWARD, packet, &(struct firewall_place){});
@@ -35,7 +19,7 @@ static bool may_forward(const struct check *check, const struct firewall_packet 
 static void check_lan(const struct check *check, const char *lan, const char *uplink)
 {
     const bool user = check->router.backend == GM_BACKEND_USER;
-    const char *tun = check->router.config->tun, *shown = shown_uplink(check, uplink);
+    const char *tun = check->router.config->tun, *shown = check_shown_uplink(check, uplink);
     const struct selector sent = {.src = router_network(check->router.topology, lan)};
     const struct selector received = selector_mirror(&sent);
     struct firewall_packet outbound = advice_packet(lan, user ? tun : shown, &sent);
@@ -84,8 +68,9 @@ static void check_unlisted(const struct check *check, const struct topology_link
     else
         for (size_t i = 0; i < check->router.config->lan_count; i++)
             check_bypass(check, check->router.config->lan[i], link->name,
-                         backend_traits(check->router.backend)->uses_tun ? check->router.config->tun
-                                                                         : shown_uplink(check, link->name));
+                         backend_traits(check->router.backend)->uses_tun
+                             ? check->router.config->tun
+                             : check_shown_uplink(check, link->name));
 }
 
 static void check_probes(const struct check *check)

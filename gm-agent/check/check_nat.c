@@ -1,4 +1,4 @@
-/* check_nat.c - finds source NAT rules that are meant for protected traffic, but that the user backend bypasses. */
+/* check_nat.c - finds source NAT that takes protected traffic out of the ACL, or that the user backend bypasses. */
 #include <stdio.h> /* libnftnl/expr.h names FILE */
 
 #include <libnftnl/expr.h>
@@ -8,7 +8,7 @@
 #include "gm-agent/check/advice.h"
 #include "gm-agent/firewall/firewall_parts.h"
 
-enum { TRANSLATION_MAX = 64, IPV4_LEN = 4 };
+enum { TRANSLATION_MAX = 64, IPV4_LEN = 4, MASQUERADED_NETWORK_MAX = 64 };
 
 struct translation {
     struct nftnl_rule *rule;
@@ -23,7 +23,7 @@ static bool is_named(const struct nftnl_expr *e, uint16_t attribute, const char 
 
 /* The first address that the rule translates sources to. That of an xtables target follows its flags, and in
  * revision 0 also a count. Maps are not read. */
-static bool read_target(struct nftnl_rule *rule, struct addr *out)
+static bool read_target(const struct nftnl_rule *rule, struct addr *out)
 {
     struct nftnl_expr_iter *all = nftnl_expr_iter_create(rule);
     bool translates = false;
@@ -84,14 +84,14 @@ static bool is_bypassed(struct firewall *firewall, const struct gm_datapath_conf
     return false;
 }
 
-void check_nat(const struct check *check)
+static void check_bypassed(const struct check *check)
 {
     struct translation all[TRANSLATION_MAX];
     struct firewall *firewall = check->facts->firewall;
     const struct gm_datapath_config *config = check->router.config;
     char text[ADDR_TEXT_MAX];
     size_t found = 0;
-    if (firewall == nullptr || !backend_traits(check->router.backend)->uses_tun)
+    if (!backend_traits(check->router.backend)->uses_tun)
         return;
     for (size_t i = 0; i < firewall->rule_count && found < TRANSLATION_MAX; i++) {
         all[found].rule = firewall->rules[i];
@@ -107,4 +107,78 @@ void check_nat(const struct check *check)
                             addr_format(&all[i].to, text), config->tun);
                 break;
             }
+}
+
+static bool masquerades(const struct nftnl_rule *rule)
+{
+    struct nftnl_expr_iter *all = nftnl_expr_iter_create(rule);
+    bool found = false;
+    if (all == nullptr)
+        return false;
+    for (struct nftnl_expr *e; (e = nftnl_expr_iter_next(all)) != nullptr;)
+        found |= is_named(e, NFTNL_EXPR_NAME, "masq") ||
+                 (is_named(e, NFTNL_EXPR_NAME, "target") && is_named(e, NFTNL_EXPR_TG_NAME, "MASQUERADE"));
+    nftnl_expr_iter_destroy(all);
+    return found;
+}
+
+/* True if the rule certainly gives a protected flow a source address that the ACL does not protect. */
+static bool leaves_acl(const struct check *check, const struct nftnl_rule *rule, struct selector flow)
+{
+    const struct topology *topology = check->router.topology;
+    const struct addr *uplink =
+        topology_ipv4_of(topology, topology_find(topology, check->router.config->wan));
+    if (masquerades(rule) && uplink != nullptr)
+        flow.src.addr = *uplink;
+    else if (!read_target(rule, &flow.src.addr))
+        return false;
+    return !router_protects(&check->router, &flow, &(struct selector){});
+}
+
+/* guests is the router's address in the network if that is on a guest bridge, and otherwise nullptr. */
+static void check_network(const struct check *check, const struct prefix *network,
+                          const struct topology_address *guests)
+{
+    const struct router_check *router = &check->router;
+    const bool is_xfrm = router->backend == GM_BACKEND_XFRM;
+    struct firewall *firewall = check->facts->firewall;
+    struct firewall_place at;
+    struct selector flow;
+    if (network->addr.family != AF_INET ||
+        !router_protects(router, &(struct selector){*network, .dst.addr.family = AF_INET}, &flow))
+        return;
+    const struct addr *site =
+        topology_lan_address(router->topology, &(struct prefix){.addr.family = AF_INET});
+    flow.src = advice_host(flow.src);
+    flow.dst = advice_host(flow.dst);
+    struct firewall_packet packet = advice_packet(
+        nullptr, is_xfrm ? check_shown_uplink(check, router->config->wan) : router->config->tun, &flow);
+    packet.to_ipsec = is_xfrm;
+    if (!firewall_masquerades(firewall, &packet, &at) || !leaves_acl(check, firewall->decider, flow))
+        return;
+    if (guests != nullptr && site != nullptr)
+        advice_guests(check, guests, &at, site);
+    else
+        advice_path(check, FINDING_NETWORK_MASQUERADED, "protected traffic", &packet, nullptr);
+}
+
+void check_nat(const struct check *check)
+{
+    const struct topology *topology = check->router.topology;
+    const struct lan_routes *routes = check->router.lan_routes;
+    size_t count = 0;
+    if (check->facts->firewall == nullptr)
+        return;
+    check_bypassed(check);
+    for (size_t i = 0; i < topology->address_count && count < MASQUERADED_NETWORK_MAX; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        const struct topology_link *link = &topology->links[address->link];
+        const bool has_guests = link->role == LINK_STUB && link->holds_guests;
+        if (link->role != LINK_LAN && !link->on_lan && !has_guests)
+            continue;
+        check_network(check, &address->network, has_guests ? address : nullptr);
+        count++;
+    }
+    for (size_t i = 0; routes != nullptr && i < routes->count && count + i < MASQUERADED_NETWORK_MAX; i++)
+        check_network(check, &routes->networks[i], nullptr);
 }

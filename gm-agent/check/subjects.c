@@ -43,3 +43,19 @@ bool check_wan_is_routed(const struct topology *topology)
             return true;
     return false;
 }
+
+/* With "xfrm", outbound packets show the first listed uplink that is up, whichever uplink they take.
+ * If none is up, they show the one with the preferred default route. */
+const char *check_shown_uplink(const struct check *check, const char *uplink)
+{
+    const struct topology *topology = check->router.topology;
+    if (check->router.backend != GM_BACKEND_XFRM)
+        return uplink;
+    for (size_t i = 0; i <= check->router.config->more_wan_count; i++) {
+        const struct topology_link *link = topology_find(topology, gm_config_wan(check->router.config, i));
+        if (link != nullptr && link->up)
+            return link->name;
+    }
+    const struct topology_link *preferred = topology_find_index(topology, topology->default_route[0].index);
+    return preferred != nullptr && preferred->role == LINK_TRANSIT ? preferred->name : uplink;
+}

@@ -16,6 +16,8 @@ const struct topology_link *check_link_to(const struct check *check, const struc
                                           const struct addr *dst);
 /* The digit of the interface's effective rp_filter setting: '1' is strict, and '2' is loose. */
 char check_rp_filter(const struct check *check, const char *device);
+/* The output interface that the firewall sees for a packet that is routed to the uplink. */
+const char *check_shown_uplink(const struct check *check, const char *uplink);
 bool check_a_lan_forwards(const struct check *check);
 /* Like router_protects, for the first IPv4 network of a LAN. */
 bool check_protects_lan(const struct check *check, const char *lan);
