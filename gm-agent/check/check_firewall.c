@@ -46,6 +46,32 @@ static void check_lan(const struct check *check, const char *lan, const char *up
     check_bypass(check, lan, uplink, outbound.out);
 }
 
+/* A hub's firewall sees the spokes' packets after decryption. A rule that forwards them, or their ESP, from an uplink
+ * back to that uplink in particular shows that the router is a hub. */
+static void check_transit(const struct check *check, const char *uplink)
+{
+    const struct router_check *router = &check->router;
+    const bool is_xfrm = router->backend == GM_BACKEND_XFRM;
+    struct selector flow = {.src.addr.family = AF_INET, .dst.addr.family = AF_INET}, spokes;
+    bool is_hub = false;
+    if (!router_protects(router, &flow, &spokes))
+        return;
+    spokes.src = advice_host(spokes.src);
+    spokes.dst = advice_host(spokes.dst);
+    for (int is_esp = 0; is_esp <= 1; is_esp++) {
+        flow = is_esp ? (struct selector){spokes.src, spokes.dst, .protocol = IPPROTO_ESP} : spokes;
+        const struct firewall_packet back = advice_packet(uplink, uplink, &flow);
+        const struct firewall_packet elsewhere = advice_packet(uplink, "?", &flow);
+        is_hub |= !may_forward(check, &elsewhere) && may_forward(check, &back);
+    }
+    struct firewall_packet decrypted =
+        advice_packet(is_xfrm ? uplink : router->config->tun, check_shown_uplink(check, uplink), &spokes);
+    decrypted.from_ipsec = decrypted.to_ipsec = is_xfrm;
+    if (is_hub)
+        advice_path(check, FINDING_FIREWALL_BLOCKS_TRANSIT, "traffic between other sites", &decrypted,
+                    nullptr);
+}
+
 static void check_uplink(const struct check *check, const char *uplink)
 {
     struct selector rekey = {.protocol = IPPROTO_UDP, GDOI_PORT, GDOI_PORT};
@@ -58,6 +84,7 @@ static void check_uplink(const struct check *check, const char *uplink)
         advice_own(check, FINDING_FIREWALL_BLOCKS_CONTROL, "multicast rekeys", uplink, nullptr, rekey);
     for (size_t i = 0; i < check->router.config->lan_count; i++)
         check_lan(check, check->router.config->lan[i], uplink);
+    check_transit(check, uplink);
 }
 
 /* The firewall must admit traffic only while no listed uplink has a route. Its drop rules matter at any time. */
