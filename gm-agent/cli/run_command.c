@@ -127,11 +127,13 @@ int check_command(struct invocation *in)
     if (config.own != NULL && x509_verify_own(config.trust, config.own, now_s, NULL, reason) != E_OK)
         event(OWN_CERT_INVALID, reason);
     const bool is_valid = !has_conflict(in, &config);
+    const char *verdict = "configuration is fine";
+    if (host_check_report(&config))
+        verdict = "the file is valid, but this router has the findings above";
     if (is_valid && gm_config_cert_ends(&config, now_s, &days))
-        printf("%s: configuration is fine, but its certificate expires in %lld days\n", path, days);
+        printf("%s: %s; its certificate expires in %lld days\n", path, verdict, days);
     else if (is_valid)
-        printf("%s: configuration is fine\n", path);
-    host_check_report(&config);
+        printf("%s: %s\n", path, verdict);
     gm_config_close(&config);
     return is_valid ? EXIT_DONE : EXIT_CONFIG;
 }
