@@ -231,7 +231,7 @@ gm1 nft delete table ip edge
 gm1 ip rule del pref 200
 netlab_link gm1 modem0 192.168.8.2/24 wan modem0 192.168.8.1/24
 gm1 ip route add 198.51.100.0/24 via 192.168.8.1
-check "an unlisted interface that may be an uplink is named" says_line 'protected traffic to 192.168.8.0/24 leaves in cleartext through modem0'
+check "an unlisted interface that may be an uplink is named" says_line 'protected traffic is blocked on modem0: .* interface lan modem0'
 gm1 ip link del modem0
 
 # Those that come as programs: in a Debian of their own, with the router's network. It is made once for a checkout.
