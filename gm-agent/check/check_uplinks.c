@@ -99,8 +99,23 @@ static void check_rejects(const struct check *check)
     }
 }
 
+static void check_swapped(const struct check *check)
+{
+    const struct topology *topology = check->router.topology;
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (topology->links[i].is_swapped)
+            finding_add(check->out, FINDING_NAMES_SWAPPED,
+                        "the listed LAN %s is an uplink, so interface names may be swapped: restore them, or "
+                        "run %s interface wan %s and list the real LAN",
+                        topology->links[i].name, check->router.config->command, topology->links[i].name);
+}
+
 void check_uplinks(const struct check *check)
 {
+    if (check->router.topology->roles_swapped) { /* The other findings would only be its effects. */
+        check_swapped(check);
+        return;
+    }
     if (check->router.backend == GM_BACKEND_XFRM)
         check_rejects(check);
     check_routes(check);

@@ -51,8 +51,10 @@ static void describe_problem(struct agent *agent, struct member_report *report)
     /* A finding about the router ends with a command, which would do harm if it were truncated. */
     const bool is_unlisted =
         why == worst.reason && (worst.id == COND_UNLISTED || worst.id == COND_DROPS_UNLISTED);
-    const bool is_finding = is_unlisted || (why == worst.reason &&
-                                            (worst.id == COND_ROUTER_BLOCKS || worst.id == COND_ROUTER_RISK));
+    const bool is_finding =
+        is_unlisted ||
+        (why == worst.reason &&
+         (worst.id == COND_ROUTER_BLOCKS || worst.id == COND_ROUTER_RISK || worst.id == COND_NAMES_SWAPPED));
     const char *command = is_finding && strlen(why) >= sizeof(report->why) ? strstr(why, ": ") : NULL;
     const int len = command != NULL ? (int)(command - why) : (int)strlen(why);
     const char *advice =

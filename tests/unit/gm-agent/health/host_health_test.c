@@ -45,6 +45,7 @@ static const struct scenario scenarios[] = {
     {COND_ROUTER_ADVICE, .has_finding = true, .finding = FINDING_FIREWALL_BLOCKS_NEW},
     {COND_ROUTER_RISK, .has_finding = true, .finding = FINDING_FLOW_OFFLOAD},
     {COND_MODEM_IN_ACL, .has_finding = true, .finding = FINDING_MODEM_IN_ACL},
+    {COND_NAMES_SWAPPED, .has_finding = true, .finding = FINDING_NAMES_SWAPPED},
     {COND_UNLISTED, .has_finding = true, .finding = FINDING_UNLISTED_LAN},
     {COND_BLACK_HOLE, .path = ECHO_BLACK_HOLE},
     {COND_PROBES_SILENT, .path = ECHO_SILENT},
