@@ -60,8 +60,9 @@ static size_t render(const struct health_monitor *monitor, const struct query *q
     view.traffic = ip_traffic_read(&traffic) == E_OK ? &traffic : NULL;
     view.wan_mtu = read_mtu(view.agent->config->datapath.wan);
     _Static_assert((int)FINDING_LIST_MAX <= (int)STATUS_ROUTER_MAX, "the view holds every finding");
-    for (; view.router_count < findings->count; view.router_count++)
-        view.router[view.router_count] = findings->items[view.router_count].text;
+    for (size_t i = 0; i < findings->count; i++) /* The query has refreshed only the fast ones. */
+        if (finding_table[findings->items[i].id].scope == CHECK_FAST)
+            view.router[view.router_count++] = findings->items[i].text;
     add_backend(backend, &view);
     return (request->json ? status_json : status_text)(&view, &query->renderer, request->answer,
                                                        STATUS_ANSWER_MAX);
