@@ -14,7 +14,7 @@ enum {
     FACTS_VIF_TEXT_MAX = 4096,
 };
 
-/* Settings are digits, as sysctl_get returns them. */
+/* Each setting is the digit that the kernel shows. */
 struct device_facts {
     char name[GM_DEVICE_MAX];
     char forwarding, rp_filter;
