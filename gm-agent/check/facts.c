@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/ignore.h"
+#include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/conntrack.h"
 #include "gm-agent/datapath/kernel/esp_routing.h"
 #include "gm-agent/datapath/kernel/local_source.h"
@@ -196,6 +197,30 @@ static void read_vifs(char out[FACTS_VIF_TEXT_MAX])
     fclose(file);
 }
 
+struct register_search {
+    char table[NFT_NAME_MAX];
+    bool found;
+};
+
+static bool on_counter(const struct nlmsghdr *message, void *context)
+{
+    struct register_search *search = context;
+    struct nft_counter counter;
+    if (nft_parse_counter(&counter, message) == E_OK && strcmp(counter.table, search->table) == 0 &&
+        strcmp(counter.name, guard_table_counter(GUARD_DROP_REGISTER)) == 0)
+        search->found |= counter.packets != 0;
+    return true;
+}
+
+static bool has_dropped_registers(const struct gm_datapath_config *config)
+{
+    struct register_search search = {};
+    guard_table_name(config, search.table);
+    return nft_dump(nullptr, (struct nft_query){.type = NFT_MSG_GETOBJ}, on_counter, nullptr, &search) ==
+               E_OK &&
+           search.found;
+}
+
 static void on_socket(const struct socket_entry *socket, void *context)
 {
     struct host_facts *facts = context;
@@ -243,6 +268,7 @@ void facts_read(struct host_facts *out, const struct router_check *router, enum 
             nft_dump(nullptr, (struct nft_query){.type = NFT_MSG_GETFLOWTABLE}, on_flowtable, nullptr, out));
     if (scope == CHECK_FAST)
         return;
+    out->has_dropped_registers = scope == CHECK_COMMAND && has_dropped_registers(router->config);
     out->firewall_error = firewall_read(router->topology->vrf, &out->firewall);
     out->sockets_unread = router->acl_count != 0 && !socket_table_read(on_socket, out);
 }

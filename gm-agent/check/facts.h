@@ -64,6 +64,7 @@ struct host_facts {
     /* The rest is not read for CHECK_FAST. */
     struct firewall *firewall; /* nullptr after an error */
     err_t firewall_error;
+    bool has_dropped_registers; /* The guard has counted GUARD_DROP_REGISTER. Read only for CHECK_COMMAND. */
     bool sockets_unread, receives_bfd, receives_multihop_bfd;
     size_t session_count;
     struct bgp_session sessions[FACTS_SESSION_MAX];

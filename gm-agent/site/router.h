@@ -21,11 +21,11 @@ struct router_check {
     const struct topology *topology;
     const struct selector *acl;
     size_t acl_count;
-    struct endpoint server;    /* A key server. Family 0: none is known. */
-    struct addr rekey_group;   /* Family 0 unless rekeys are multicast. */
-    enum gm_backend backend;   /* The selected one; config may say "auto". */
-    bool uses_cbc;             /* The keys are known, and need no sender ID probes. */
-    bool sends_cleartext;      /* The member is in receive-only mode. */
+    struct endpoint server;              /* A key server. Family 0: none is known. */
+    struct addr rekey_group;             /* Family 0 unless rekeys are multicast. */
+    enum gm_backend backend;             /* The selected one; config may say "auto". */
+    bool uses_cbc;                       /* The keys are known, and need no sender ID probes. */
+    bool sends_cleartext;                /* The member is in receive-only mode. */
     const struct lan_routes *lan_routes; /* may be NULL */
 };
 

@@ -85,6 +85,7 @@ static void attach(enum link_role role, struct prefix network)
 {
     topology.links[topology.link_count] = (struct topology_link){
         .name = "lan", .index = (uint32_t)topology.link_count + 1, .role = role, .running = true};
+    topology.links[topology.link_count].holds_guests = role == LINK_STUB;
     topology.addresses[topology.address_count++] =
         (struct topology_address){network.addr, network, .link = (uint32_t)topology.link_count++};
 }
