@@ -124,7 +124,8 @@ check "packets flow" netlab_wait 20 pings 1 2
 check "WAN addresses reach each other in ESP" [ "$(seen wan gm1 'ip proto 50' netlab_in gm1 ping -q -c 2 -i 0.2 -W 1 10.1.14.2)" -ge 4 ]
 
 # 7. the last key ends, and no key server is there. Site 1 was told to go back to clear, site 2 was not.
-for name in gm1 gm2 ksd1; do netlab_stop $name TERM; done
+for name in gm1 gm2; do netlab_stop $name OPEN; done
+netlab_stop ksd1
 rm -r "$NETLAB_DIR/ks1.data"
 ksd_conf aes256-sha256 12 60
 sed -i 's|^datapath = {|& fail_close = false; revert = true;|' "$NETLAB_DIR/gm1.conf"

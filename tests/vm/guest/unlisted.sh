@@ -45,7 +45,8 @@ check "the router's unbound sockets are protected" carries gm1 esp reach gm1 "$(
 check "its ICMP errors are protected" carries gm1 esp reach h2 -t 2 "$(host 1)"
 check "a host's Internet traffic is masqueraded" masqueraded h1
 check "the router reaches the Internet" masqueraded gm1
-check "a LAN with an internal router gets cleartext" reach h1 192.168.50.2
+check "an unlisted network with an internal router gets no cleartext" [ "$(seen dmz eth0 icmp reach h1 192.168.50.2)" = 0 ]
+check "-t prints the command that lists it" eval 'gm1 gm-agent -t -c "$NETLAB_DIR/gm1.conf" | grep "interface lan dmz0"'
 
 ping_start steady 1 2 300 0.02
 for i in 1 2; do
@@ -99,26 +100,24 @@ route_by 10.1.13
 check "the WAN returns" netlab_wait 10 reach h1 "$(host 2)"
 check "the outbound SA kept its sender ID" [ "$(sas dst 100.127.0.1)" = "$outbound_sa" ]
 
-for i in {1..7}; do
+for i in {1..6}; do # dmz0 counts as an uplink.
     netlab_link wan "extra$i" "100.65.$i.1/24" gm1 "extra$i" "100.65.$i.2/24"
     at gm1 "route add default via 100.65.$i.1 metric 20$i"
 done
-route_by 100.65.6
+route_by 100.65.5
 check "the eighth uplink is served" netlab_wait 10 reach h1 "$(host 2)"
-route_by 100.65.7
+route_by 100.65.6
 before=$(counter 1 no_key)
-check "the ninth gets no protected traffic" [ "$(seen wan extra7 ip reach h1 "$(host 2)")" = 0 ]
+check "the ninth gets no protected traffic" [ "$(seen wan extra6 ip reach h1 "$(host 2)")" = 0 ]
 shows() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep "This router.*$1"; }
 check "the drops are counted" counter_above 1 no_key "$before"
 check "and status gives the limit" shows 'serves only 8 uplinks'
-at gm1 'link del extra7'
+at gm1 'link del extra6'
 check "but not with eight" netlab_wait 10 not shows 'serves only'
-for i in {1..6}; do at gm1 "link del extra$i"; done
+for i in {1..5}; do at gm1 "link del extra$i"; done
 at gm1 'route replace 192.168.14.0/24 via 192.168.50.2'
-before=$(counter 1 no_key)
-check "nothing protected leaves through an unlisted internal router" [ "$(seen dmz eth0 ip reach h1 "$(host 2)")" = 0 ]
-check "the drops are counted" counter_above 1 no_key "$before"
-check "and status names the interface" shows 'routes use dmz0'
+check "only ESP leaves through an unlisted internal router" [ "$(seen dmz eth0 'ip and not esp' reach h1 "$(host 2)")" = 0 ]
+check "and status names the interface" shows dmz0
 route_by 10.1.13
 
 netlab_stop wire
@@ -128,7 +127,8 @@ netlab_stop gm1 OPEN
 check "stopping leaves nothing" [ -z "$(at gm1 'route show table all proto 84; neigh show nud permanent; xfrm policy')" ]
 
 restart_group() {
-    for name in gm1 gm2 ksd1; do netlab_stop "$name" TERM; done
+    for name in gm1 gm2; do netlab_stop "$name" OPEN; done
+    netlab_stop ksd1
     rm -rf "$NETLAB_DIR"/ks1.data/* "$NETLAB_DIR"/gm?.log "$NETLAB_DIR/gm1.state"
     start_all 1 2
 }
