@@ -86,7 +86,7 @@ check_interfaces() {
         unlisted="$unlisted $name"
         echo "The ACL protects $(echo "$protected" | awk -v name="$name" '$3 == name' | head -n 1), which is not listed and would be blocked."
         echo "  If $name is a LAN:" && print_append lan "$name"
-        echo "  If $name is an uplink:" && print_append wan "$name"
+        echo "  If $name is an uplink, where the ACL then also applies to SSH:" && print_append wan "$name"
     done
 }
 
@@ -100,6 +100,8 @@ check_site_address() {
         current=$(trial "$first" | site_addresses | grep -v :; echo "$current" | grep :)
         if echo "$protected" | grep -q "/3[01] on $first$" && echo "$protected" | grep -q '/32$'; then next=$(echo "$next" | grep :); fi
     fi
+    # Without the setting, a default route through a LAN could be mistaken for swapped interface names.
+    if on_router cat /proc/net/route | awk '$2 $8 == "0000000000000000" { print $1 }' | grep -qxF "$lans"; then next=''; fi
     if values site_address | grep -q :; then current=$(echo "$current" | grep -v :); fi
     if values site_address | grep -qv :; then current=$(echo "$current" | grep :); fi
     lost=$(echo "$current" | grep . | grep -vxF "$next") || return 0
@@ -179,8 +181,10 @@ check_hub() {
     backends=$(agent show crypto gdoi --json | sed -nE 's/.*"backend": *"(xfrm|user)".*/\1/p' | grep -m 1 . || echo xfrm user)
     filters=$(forward_filters) tun=$(values tun | grep . || echo gdoi0) rules=''
     [ "$backends" = xfrm ] || rules=$(on_router ip rule 2> /dev/null | grep -v 'proto 84' | grep -wF "$(values wan | sed 's/^/iif /')")
-    if [ -z "$filters$rules" ] || is_confirmed transit || ! is_hub; then return; fi
+    settings=$(raw_value deny | grep src; values direction | grep -x receive-only)
+    if [ -z "$filters$rules$settings" ] || is_confirmed transit || ! is_hub; then return; fi
     echo "This router forwards other sites' ESP. It will decrypt that traffic, and must then forward the cleartext."
+    [ -z "$settings" ] || echo "  It will drop what its datapath.deny or datapath.direction would send in cleartext. Make them apply only to this site."
     [ -z "$rules" ] || printf '  With the user backend, repeat these routing rules with "iif %s":\n%s\n' "$tun" "$rules"
     for backend in ${filters:+$backends}; do
         echo "  With the $backend backend, run these commands or add narrower rules, and make them permanent:"

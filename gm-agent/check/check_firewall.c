@@ -3,6 +3,7 @@
 
 #include <linux/netfilter.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "gm-agent/check/advice.h"
 #include "gm-agent/datapath/packet/policy.h"
@@ -62,7 +63,10 @@ static void check_transit(const struct check *check, const char *uplink)
         flow = is_esp ? (struct selector){spokes.src, spokes.dst, .protocol = IPPROTO_ESP} : spokes;
         const struct firewall_packet back = advice_packet(uplink, uplink, &flow);
         const struct firewall_packet elsewhere = advice_packet(uplink, "?", &flow);
-        is_hub |= !may_forward(check, &elsewhere) && may_forward(check, &back);
+        struct firewall_place at = {};
+        const bool is_filtered = firewall_drops(check->facts->firewall, NF_INET_FORWARD, &elsewhere, &at);
+        /* firewalld forwards within a zone by default, so its rules show no intent. */
+        is_hub |= is_filtered && strcmp(at.table, "firewalld") != 0 && may_forward(check, &back);
     }
     struct firewall_packet decrypted =
         advice_packet(is_xfrm ? uplink : router->config->tun, check_shown_uplink(check, uplink), &spokes);

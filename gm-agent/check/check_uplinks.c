@@ -64,7 +64,7 @@ static void check_unlisted(const struct check *check)
         const struct prefix *network = &topology->addresses[i].network;
         const struct topology_link *link = &topology->links[topology->addresses[i].link];
         const struct selector flow = {.src.addr.family = network->addr.family, .dst = *network};
-        if (topology_may_be_forgotten_lan(link) &&
+        if (link->role == LINK_STUB && topology_may_be_forgotten_lan(link) &&
             router_protects(&check->router, &flow, &(struct selector){}))
             report_unlisted(check, FINDING_UNLISTED_LAN, link);
     }

@@ -1,5 +1,7 @@
 #include "gm-agent/cli/enrol_host.h"
 
+#include <ifaddrs.h>
+#include <linux/netlink.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,6 +12,7 @@
 #include "base/text/confirm.h"
 #include "base/text/text_append.h"
 #include "gm-agent/config/instance.h"
+#include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/host/site_choice.h"
 #include "gm-agent/site/router_site.h"
 
@@ -113,8 +116,30 @@ static bool require_both_lists(const struct enrol_site *site, const struct enrol
     return false;
 }
 
+/* Network managers assign no address to a port without a cable, so the topology omits it. */
+static bool has_unplugged_port()
+{
+    struct ifaddrs *list = nullptr;
+    struct netlink_socket *route = nullptr;
+    struct link_info link;
+    bool found = getifaddrs(&list) != 0 || netlink_socket_open(&route, NETLINK_ROUTE, 0) != E_OK;
+    for (const struct ifaddrs *at = list; at != nullptr && !found; at = at->ifa_next)
+        found = (at->ifa_flags & (IFF_UP | IFF_RUNNING | IFF_BROADCAST)) == (IFF_UP | IFF_BROADCAST) &&
+                topology_find(&topology, at->ifa_name) == nullptr &&
+                netlink_link_info(route, at->ifa_name, &link) == E_OK && link.master == 0;
+    netlink_socket_close(route);
+    freeifaddrs(list);
+    return found;
+}
+
 /* A new VLAN and a shared Ethernet WAN before BGP is up look the same, so only the sole remaining interface becomes a
- * LAN without the operator's word. Those that are down count, or a management port would be chosen while the LAN is. */
+ * LAN without the operator's word. It may be a second uplink if it leads to other routers, or if the LAN is unplugged. */
+static bool is_certainly_the_lan(const struct enrol_names *open)
+{
+    return open->count == 1 && topology_find(&topology, open->names[0])->role == LINK_STUB &&
+           !has_unplugged_port();
+}
+
 bool enrol_host_list_interfaces(struct enrol_job *job)
 {
     struct enrol_site *site = &job->site;
@@ -132,7 +157,7 @@ bool enrol_host_list_interfaces(struct enrol_job *job)
             !instance_find_interface(job->config_path, link->name, GM_ROLE_LAN, other))
             fits = enrol_names_add(&open, link->name);
     }
-    if (site->wan.count > 0 && site->lan.count == 0 && open.count == 1)
+    if (site->wan.count > 0 && site->lan.count == 0 && is_certainly_the_lan(&open))
         return enrol_names_add(&site->lan, open.names[0]);
     for (size_t i = 0; i < open.count && fits; i++) {
         struct enrol_names *list = ask(site, topology_find(&topology, open.names[i]), &is_interactive);
@@ -147,6 +172,9 @@ void enrol_host_print_unlisted(const char *config_path, const struct gm_config *
     char other[INSTANCE_PATH_MAX];
     if (config->datapath.backend == GM_BACKEND_NONE)
         return;
+    if (config->datapath.more_wan_count != 0)
+        puts("The ACL also applies to SSH on each listed uplink, so a management port may need datapath.deny "
+             "entries.");
     router_read_topology(&topology, &config->datapath);
     for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
          link++)

@@ -135,6 +135,9 @@ static int run(const struct invocation *in, enum gm_role role)
     }
     printf("%s is %s listed in datapath.%s of %s.\n", r.name, r.previous == role ? "already" : "now",
            settings[role], r.path);
+    if (role == GM_ROLE_WAN && r.previous != role)
+        puts("The ACL now also applies to SSH on its addresses, so a management port may need datapath.deny "
+             "entries.");
     return apply(&r) ? EXIT_DONE : EXIT_FAILED;
 }
 

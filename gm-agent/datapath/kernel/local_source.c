@@ -544,6 +544,18 @@ err_t local_source_take_over(struct local_source *way, const struct datapath_sta
     return err;
 }
 
+bool local_source_is_from_boot(const struct local_source *way)
+{
+    struct comparison *c = malloc(sizeof(*c));
+    bool found = false;
+    if (c != nullptr && find_installed(way, c) == E_OK)
+        for (size_t i = 0; i < c->found_rule_count; i++)
+            found |=
+                c->found_rules[i].action == ROUTE_RULE_LOOKUP && c->found_rules[i].table == RT_TABLE_MAIN;
+    free(c);
+    return found;
+}
+
 void local_source_close(struct local_source *way)
 {
     struct comparison *c = malloc(sizeof(*c));

@@ -53,6 +53,8 @@ err_t local_source_take_over(struct local_source *way, const struct datapath_sta
 /* Moves the listed LANs into or out of the link group by which routing rules recognize them. */
 err_t local_source_group_lans(struct netlink_socket *netlink, const struct gm_datapath_config *config,
                               bool join);
+/* True if the installed rules were made with inside_bits. */
+bool local_source_is_from_boot(const struct local_source *way);
 /* Removes all of it. */
 void local_source_close(struct local_source *way);
 

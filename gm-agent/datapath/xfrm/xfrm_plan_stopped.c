@@ -30,11 +30,12 @@ static void allow_cleartext(struct stopped *s, const struct selector *match)
 
 static void allow_local_sources(struct stopped *s, const struct datapath_state *state)
 {
-    static const struct prefix link_local[] = {{{AF_INET, {169, 254}}, 16}, {{AF_INET6, {0xfe, 0x80}}, 10}};
+    static const struct prefix scoped[] = {
+        {{AF_INET, {169, 254}}, 16}, {{AF_INET6, {0xfe, 0x80}}, 10}, {{AF_INET6, {[15] = 1}}, 128}};
     const struct topology *topology = state->topology;
     const struct prefix any = {.addr.family = s->cover.src.addr.family};
-    for (size_t i = 0; i < ARRAY_LEN(link_local); i++)
-        allow_cleartext(s, &(struct selector){.src = link_local[i], .dst = any});
+    for (size_t i = 0; i < ARRAY_LEN(scoped); i++)
+        allow_cleartext(s, &(struct selector){.src = scoped[i], .dst = any});
     for (size_t i = 0; i < topology->address_count; i++) {
         const struct topology_address *address = &topology->addresses[i];
         const struct prefix own = {address->local, (uint8_t)(8 * addr_len(&address->local))};

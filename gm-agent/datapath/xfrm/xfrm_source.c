@@ -97,10 +97,11 @@ err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_st
     return err == E_OK ? local_source_take_over(&source->routing6, state) : err;
 }
 
-/* Returns the length from which a route is more specific than the ACL, as those of LANs are. */
+/* Returns the length from which a route may be a LAN's: it is more specific than the ACL, or than a summary route. */
 static uint32_t bits_within_acl(const struct datapath_state *state)
 {
-    uint32_t bits = 31;
+    constexpr uint32_t summary_bits_max = 16;
+    uint32_t bits = summary_bits_max;
     for (const struct selector *entry = state->selectors; entry < state->selectors + state->selector_count;
          entry++)
         if (!entry->deny && entry->dst.addr.family == AF_INET && !addr_is_multicast(&entry->dst.addr))
@@ -153,6 +154,18 @@ err_t xfrm_source_at_boot(struct netlink_socket *route, const struct gm_datapath
     }
     free(topology);
     return err;
+}
+
+void xfrm_source_end_boot(const struct gm_datapath_config *config)
+{
+    struct xfrm_host host = {.config = config};
+    struct xfrm_source source;
+    if (netlink_socket_open(&host.route, NETLINK_ROUTE, 0) != E_OK)
+        return;
+    xfrm_source_init(&source, &host);
+    if (local_source_is_from_boot(&source.routing))
+        xfrm_source_remove(&source);
+    netlink_socket_close(host.route);
 }
 
 void xfrm_source_remove(struct xfrm_source *source)

@@ -26,6 +26,9 @@ err_t xfrm_source_take_over(struct xfrm_source *source, const struct datapath_st
  * gives it the IPv4 datapath.site_address, which need not exist yet. Does nothing if the interface exists. */
 err_t xfrm_source_at_boot(struct netlink_socket *route, const struct gm_datapath_config *config,
                           const struct datapath_state *closed);
+/* Removes what xfrm_source_at_boot has installed, unless a backend has replaced it. Those rules only estimate which
+ * routes are local, so they must not last while the agent waits for an uplink. */
+void xfrm_source_end_boot(const struct gm_datapath_config *config);
 /* Removes the routing rules, the routes and the dummy interface. Accepts a zeroed struct. */
 void xfrm_source_remove(struct xfrm_source *source);
 

@@ -43,7 +43,7 @@ netlab_namespace container
 netlab_link gm1 dock0 172.17.0.1/24 container eth0 172.17.0.2/24
 netlab_in container ip route add default via 172.17.0.1
 netlab_link wan gm1b 10.1.23.1/24 gm1 wan1 10.1.23.2/24
-sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/' "$NETLAB_DIR/gm1.conf"
+sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/; s/"lan0"/&, "dock0"/' "$NETLAB_DIR/gm1.conf"
 gm1 nft -f - << 'NFT'
 table ip nat {
     chain pre { type nat hook prerouting priority -100; ip daddr 192.168.13.1 dnat to 172.17.0.2; ip daddr 192.168.13.200 dnat to 192.168.13.10; }

@@ -43,7 +43,8 @@ netlab_capture wire wan gm1
 
 check "an unbound socket of the router reaches the other site" pings gm1 192.168.14.10
 check "the router reaches what is behind an inner router" pings gm1 192.168.99.10
-check "and the device that nobody named" pings gm1 192.168.50.10
+is_blocked() { ! pings "$@"; }
+check "but not the hosts of an unlisted interface" is_blocked gm1 -w 1 192.168.50.10
 check "and the WAN beside it" pings gm1 10.1.13.1
 check "a LAN host reaches the inner network" pings h1 192.168.99.10
 check "and is reached from it" pings deep 192.168.13.10
@@ -86,7 +87,7 @@ errors 192.168.13.77 > /dev/null
 netlab_stop wire INT
 clear='ip and src net 192.168.0.0/16 and dst net 192.168.0.0/16 and not ip proto 50'
 none_is() { [ "$(netlab_count "$NETLAB_DIR/${2:-wire}.pcap" "$1")" = 0 ] || { tcpdump -n -c 5 -r "$NETLAB_DIR/${2:-wire}.pcap" "$1"; return 1; }; }
-inside='(net 192.168.13.0/24 or net 192.168.50.0/24 or net 192.168.99.0/24)'
+inside='(net 192.168.13.0/24 or net 192.168.99.0/24)'
 check "nothing of one site goes round by the WAN" none_is "src $inside and dst $inside"
 check "the capture has ESP" [ "$(netlab_count "$NETLAB_DIR/wire.pcap" 'ip proto 50')" -ge 20 ]
 check "nothing protected is on the WAN in clear" none_is "$clear"

@@ -43,9 +43,10 @@ require "the key server and the remote sites are ready" start_sites
 new_router any
 boot_router
 require "a router registers" register
-check "SSH reaches the uplink's IPv4 address in cleartext" netlab_wait 5 is_reachable "$net.1.2" 22
-check "and its IPv6 address" netlab_wait 5 is_reachable fd99:1::2 22
-check "other ports do not" is_unreachable "$net.1.2" 23
+check "SSH to the uplink's address follows the ACL" is_unreachable "$net.1.2" 22
+check "also over IPv6" is_unreachable fd99:1::2 22
+check "an unlisted uplink admits it in cleartext" netlab_wait 5 is_reachable "$net.2.2" 22
+check "but no other port" is_unreachable "$net.2.2" 23
 router sysctl -qw net.ipv4.conf.{wan0,lan0,lan1}.rp_filter=1
 check "traffic flows with strict reverse path filtering" must_flow "${promised[@]}"
 

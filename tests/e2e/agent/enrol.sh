@@ -38,7 +38,14 @@ netlab_in gm1 ip link set lan0 down
 check "a management interface is not mistaken for a LAN that is down" refused "$token"
 check "the command asks for the LAN" says 'specify it with --lan'
 check "and names the candidates" says 'Candidates: lan0, mgmt0$'
-netlab_in gm1 ip link set lan0 up
+netlab_in gm1 sh -c 'ip link set lan0 up; ip address flush dev lan0'
+netlab_in h1 ip link set eth0 down
+check "nor for a LAN that has neither a cable nor an address" refused "$token"
+check "the command asks again" says 'Candidates: mgmt0$'
+netlab_in h1 sh -c 'ip link set eth0 up; ip route add default via 192.168.13.1'
+netlab_in gm1 ip route add 172.21.0.0/16 via 172.20.0.10
+check "an interface that leads to other routers may be an uplink" refused "$token"
+netlab_in gm1 sh -c 'ip route del 172.21.0.0/16; ip address add 192.168.13.1/24 dev lan0'
 netlab_start sshd gm1 python3 -c 'import signal, socket; s = socket.create_server(("", 22)); signal.pause()'
 listens() { netlab_in gm1 ss -Hltn sport = 22 | grep -q .; }
 require "an SSH server listens" netlab_wait 10 listens

@@ -73,9 +73,10 @@ check "so does the other traffic" netlab_wait 5 everything_works
 
 require "the router enrols" netlab_wait 10 enrol
 check "it names the session" reports 'established session \(tcp host 10.1.13.2 port = 2222 host 10.1.11.2\)'
+check "SSH too" reports 'tcp host 10.1.13.2 port = 22 host 10.1.11.2'
 check "the tunnel" reports 'tunnel vx0 \(udp host 10.1.13.2 host 10.1.11.2 port = 4789\)'
 check "and the name server" reports 'name resolution for the key servers \(udp host 10.1.13.2 host 10.1.13.1 port = 53\)'
-for exempt in 'port = 22 ' 'port = 2223' 'BGP session' 'BFD session'; do check "it omits '$exempt'" omits "$exempt"; done
+for exempt in 'port = 2223' 'BGP session' 'BFD session'; do check "it omits '$exempt'" omits "$exempt"; done
 
 edit_agents 's/ exempt_routing = true;//; s/^datapath = {/& exempt_routing = false;/' 1
 echo 'nameserver 127.0.0.1' > "$dir/resolv.conf"

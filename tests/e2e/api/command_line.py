@@ -36,7 +36,7 @@ VALUES = {
     "SERVER": "10.1.11.9", "TOKEN": "qj1.invalid", "N": "1", "M": "1", "SEQ": "1", "SECONDS": "1", "DAYS": "90", "DURATION": "12h", "MIB": "64",
     "TEXT": "Leeds", "TIME": "2026-12-24T18:00:00Z", "FILE": "groups.conf", "cluster FILE": "backup", "upstream FILE": "members.txt",
     "capture FILE": "packets.pcapng", "token ROLE": "viewer", "cluster ROLE": "witness", "DIR": "imported",
-    "FROM": "10.1.13.2", "TO": "192.168.99.10", "MODE": "passive", "PREFIX": "172.16.0.0/12", "group NAME": "G2",
+    "FROM": "10.1.13.2", "TO": "192.168.99.10", "MODE": "passive", "PREFIX": "172.16.0.0/12", "group NAME": "G2", "INTERFACE": "eth9",
     "--expires": "1d", "--state": "attention", "--sort": "-site", "--label": "a=b", "--credential": "psk", "--secret-file": "secret",
     "--enrol-commands": "commands.csv", "--csv": "branches.csv", "--group": "G1", "--accept": "unknown", "--interface": "Gi0/1",
     "--for": "ios", "--ike": "aes256-sha256-ecp256", "--left": "1", "--server": "127.0.0.1:9", "--token": os.environ.get("ENROL_TOKEN"),

@@ -105,8 +105,10 @@ at gm1 'address add 192.168.255.1/32 dev lo'
 check "a loopback that would yield to the LAN stops the upgrade" stops 'site address could change'
 check "the command resolves it" follow
 check "and the new agent keeps the loopback" keeps 192.168.255.1
-at gm1 'address del 192.168.255.1/32 dev lo'
+at gm1 'address del 192.168.255.1/32 dev lo; route add default via 192.168.13.10 metric 900'
 reset
+check "so does a default route through the LAN, which could look like swapped names" stops 'site_address = \[ "192.168.13.1" \]'
+at gm1 'route del default via 192.168.13.10'
 add_link vlan40 192.168.40.1/24
 add_link vlan52 192.168.52.1/22
 sed -i 's/"lan0"/&, "vlan40"/' "$conf"
@@ -178,6 +180,9 @@ check "a rule that forwards ESP identifies an idle hub" stops "forwards other si
 netlab_in gm1 nft delete table inet filter
 sed -i 's/^datapath = {/& transit = "on";/' "$conf"
 check "a hub without a firewall needs no decision" is_unattended
+sed -i 's/^datapath = {/& direction = "receive-only";/' "$conf"
+check "unless its own settings would drop the spokes' traffic" stops 'datapath.direction would send in cleartext'
+sed -i 's/ direction = "receive-only";//' "$conf"
 at gm1 'rule add iif wan0 lookup 7'
-check "unless it routes by input interface" stops 'iif wan0 lookup 7'
+check "or it routes by input interface" stops 'iif wan0 lookup 7'
 e2e_end
