@@ -13,7 +13,7 @@ not() { ! "$@"; }
 with_names=(sh -c 'mount --bind "$0/resolv.conf" /etc/resolv.conf && mount --bind "$0/hosts" /etc/hosts && exec "$@"' "$dir")
 enrol() {
     netlab_ksctl 1 enrol token G1 10.1.13.2 | gm1 "${with_names[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm1.conf" \
-        enrol --force --server 10.1.11.2 --token - --wan wan0 --lan lan0 --backend user > "$dir/report" 2>&1
+        enrol --force --server 10.1.11.2 --token - --wan wan0 --lan lan0 --lan vx0 --backend user > "$dir/report" 2>&1
 }
 reports() { grep -E -- "$1" "$dir/report" || { cat "$dir/report"; false; }; }
 omits() { output_lacks "$1" cat "$dir/report"; }

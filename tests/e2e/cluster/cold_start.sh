@@ -72,8 +72,7 @@ check "fail-close exceptions end with the registration" fails reaches h1 192.168
 token=$(netlab_ksctl 1 enrol token G1 10.9.0.4)
 enrol() { netlab_in gm4 "$NETLAB_BIN/gm-agent" -c "$dir/gm-agent-red.conf" -i red enrol --server 10.1.11.2 --token "$token" "$@"; }
 sed 's/^datapath = {/& tun = "gdoi1";/' "$dir/gm3.conf" > "$dir/gm-agent-blue.conf"
-check "a loopback identity needs --wan" prints 'specify the uplink' enrol
-check "a new branch enrols through a member" prints 'gm-agent -c .*/gm-agent-red.conf$' enrol --wan wan0
+check "a new branch with a loopback identity enrols through a member" prints 'gm-agent -c .*/gm-agent-red.conf$' enrol
 check "its instance gets an unused interface name" grep -q 'tun = "gdoi2"' "$dir/gm-agent-red.conf"
 sed -i "s/gdoi2/gdoi1/; s#/run/quorate#$dir#" "$dir/gm-agent-red.conf"
 check "the name of a running instance is refused" prints 'conflicts with .*gm-agent-blue.conf' \
