@@ -46,8 +46,8 @@ gm_agent_understands() {
     line=${line#-i red }
     case $line in ...* | 'show ...') return 0 ;;
     enrol*) "$NETLAB_BIN/gm-agent" $line 2>&1 | grep -qE "invalid token|no such interface|incomplete command: expected --"; return ;;
-    capture\ *) xargs "$NETLAB_BIN/gm-agent" -c "$dir/missing.conf" <<< "$line" 2>&1 | grep -q 'missing.conf: cannot be opened'; return ;; # the arguments are parsed first
-    close) "$NETLAB_BIN/gm-agent" -h | grep -q ' close '; return ;; # run here it would stop this machine's forwarding
+    capture\ * | interface\ *) xargs "$NETLAB_BIN/gm-agent" -c "$dir/missing.conf" <<< "$line" 2>&1 | grep -qE 'missing.conf: cannot (be opened|open the file)'; return ;; # the arguments are parsed first
+    close) "$NETLAB_BIN/gm-agent" -h | grep -q ' close, '; return ;; # run here it would stop this machine's forwarding
     'close --restore') "$NETLAB_BIN/gm-agent" help close | grep -q -- --restore; return ;;
     open*) "$NETLAB_BIN/gm-agent" -h | grep -q ' open '; return ;;
     -t* | -c*) "$NETLAB_BIN/gm-agent" -h | grep -q -- "${line%% *}"; return ;; esac

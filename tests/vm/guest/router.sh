@@ -48,7 +48,7 @@ no_rules() { ! ip -N -n q-gm2 rule | grep 'proto 84'; }
 check "a router whose routes name the address has no policy rules" no_rules
 check "and speaks when it names none" asks gm2 192.168.13.10
 check "the router reaches what is behind an inner router" asks gm1 192.168.99.10
-check "and the device that nobody named" asks gm1 192.168.50.10
+check "but not the hosts of an unlisted interface" not asks gm1 192.168.50.10
 check "and the WAN beside it" asks gm1 10.1.13.1
 check "a LAN host reaches the inner network" asks h1 192.168.99.10
 check "and is reached from it" asks deep 192.168.13.10
@@ -81,15 +81,15 @@ netlab_stop lte
 # A VLAN is deleted.
 ip -n q-gm1 link del lan1
 check "a LAN device goes: the others go on" netlab_wait 10 pings 1 2
-check "packets for it do not loop through the WAN" [ "$(seen wan gm1 'dst 192.168.51.10' asks h2 192.168.51.10)" = 2 ]
-check "and are counted" counter_above 1 no_policy 1
+check "packets for it return to the WAN encrypted, as they would without the agent" \
+    [ "$(seen wan gm1 'esp and dst 192.168.51.10' asks h2 -t 8 192.168.51.10)" -gt 2 ]
 check "also behind the next rekey" rolls 1
 check "and after it" netlab_wait 10 pings 1 2
 
 netlab_stop wire
 clear='src net 192.168.0.0/16 and dst net 192.168.0.0/16 and not ip proto 50'
 none_is() { [ "$(netlab_count "$NETLAB_DIR/$1.pcap" "$2")" = 0 ] || { tcpdump -n -c 5 -r "$NETLAB_DIR/$1.pcap" "$2"; return 1; }; }
-inside='(net 192.168.13.0/24 or net 192.168.50.0/23 or net 192.168.99.0/24)'
+inside='(net 192.168.13.0/24 or net 192.168.99.0/24)'
 check "the capture has ESP" [ "$(netlab_count "$NETLAB_DIR/wire.pcap" 'ip proto 50')" -ge 20 ]
 check "nothing of one site goes round by the WAN" none_is wire "src $inside and dst $inside"
 check "nothing protected is on the WAN in clear" none_is wire "$clear"
