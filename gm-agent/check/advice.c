@@ -12,7 +12,7 @@
 #include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 
 static void put_prefix(struct firewall_packet *packet, size_t at, const struct prefix *prefix)
 {

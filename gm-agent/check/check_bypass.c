@@ -7,7 +7,7 @@
 
 #include "gm-agent/check/advice.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 
 enum { ORDINARY_PORT = 49731, WITNESS_MAX = 256 /* For each path. */ };
 enum { ROUTED_NETWORK_MAX = 8 }; /* Behind each LAN. Further ones are not checked. */

@@ -9,7 +9,7 @@
 #include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/packet/selector_text.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 
 static bool may_forward(const struct check *check, const struct firewall_packet *packet)
 {

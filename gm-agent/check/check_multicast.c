@@ -55,7 +55,7 @@ static void check_vifs(const struct check *check, bool protects)
         finding_add(check->out, FINDING_MULTICAST_ON_SEVERAL_UPLINKS,
                     "several uplinks route multicast, but xfrm sends protected multicast only through the "
                     "first of them: route it through one uplink, or set backend = \"user\"");
-    if (check->facts->has_dropped_registers)
+    if (check->facts->scope == CHECK_COMMAND && check->facts->has_dropped_registers)
         finding_add(
             check->out, FINDING_PIM_REGISTER_DROPPED,
             "PIM Register messages have been dropped, because they would carry protected multicast in "

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "gm-agent/check/advice.h"
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 
 enum { TRANSLATION_MAX = 64, IPV4_LEN = 4, MASQUERADED_NETWORK_MAX = 64 };
 

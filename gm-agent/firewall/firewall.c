@@ -8,7 +8,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <string.h>
 
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 
 static const char *table_of(const struct nftnl_chain *chain)
 {

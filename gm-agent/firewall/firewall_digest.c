@@ -5,7 +5,7 @@
 #include <linux/netfilter.h>
 #include <string.h>
 
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 #include "gm-agent/host/digest.h"
 
 enum { EXPRESSION_TEXT_MAX = 256 };

@@ -16,7 +16,7 @@
 
 #include "base/err_errno.h"
 #include "gm-agent/datapath/kernel/nft_message.h"
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 
 enum {
     TABLES_TEXT_MAX = 128,

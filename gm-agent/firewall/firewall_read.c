@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 #include "gm-agent/host/digest.h"
 #include "gm-agent/host/nft_table.h"
 

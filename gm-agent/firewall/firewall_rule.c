@@ -15,7 +15,7 @@
 #include <linux/netfilter/xt_tcpudp.h>
 #include <string.h>
 
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 
 enum {
     REGISTER_OCTETS = 64,

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "gm-agent/check/facts.h"
-#include "gm-agent/firewall/firewall_parts.h"
+#include "gm-agent/firewall/firewall_ruleset.h"
 #include "tests/lib/test.h"
 
 enum { WAN, LAN, EXTRA }; /* Positions among the links and devices. An interface's index is one more. */

@@ -242,7 +242,7 @@ static void the_routers_addresses_and_routes_decide_where_the_list_applies(void 
         {"wan udp 10.9.9.9 4500 10.1.20.2 161", UNKNOWN, TRACE_DROP, TRACE_DROP},
         {"wan udp 10.1.11.2 848 192.168.13.9 7000", UNKNOWN, TRACE_DROP, TRACE_DROP},
         {"wan udp 10.1.11.2 848 10.1.20.2 848", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
-        {"wan tcp 10.9.9.9 40000 10.1.20.2 22", UNKNOWN, TRACE_CLEAR, TRACE_DROP},
+        {"wan tcp 10.9.9.9 40000 10.1.20.2 22", UNKNOWN, TRACE_DROP, TRACE_DROP},
         {"wan tcp 10.9.9.9 40000 192.168.13.1 22", UNKNOWN, TRACE_DROP, TRACE_DROP},
         {"lan icmp 192.168.13.9 10.1.20.2", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
         {"lan icmp 192.168.13.1 192.168.13.9", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},

@@ -1,6 +1,6 @@
-/* firewall_parts.h - between firewall*.c. */
-#ifndef GM_AGENT_FIREWALL_FIREWALL_PARTS_H
-#define GM_AGENT_FIREWALL_FIREWALL_PARTS_H
+/* firewall_ruleset.h - the chains and rules that were read, for code that examines single rules. */
+#ifndef GM_AGENT_FIREWALL_FIREWALL_RULESET_H
+#define GM_AGENT_FIREWALL_FIREWALL_RULESET_H
 
 #include <libnftnl/chain.h>
 #include <libnftnl/rule.h>
