@@ -73,8 +73,7 @@ const struct addr *router_probe_echo_source(const struct router_check *check, co
                                             bool *is_protected)
 {
     struct echo_request request = {check, target};
-    const struct topology_address *best =
-        site_choice_find(check->topology, AF_INET, can_send_echo, &request);
+    const struct topology_address *best = site_choice_find(check->topology, AF_INET, can_send_echo, &request);
     *is_protected = best != NULL;
     request.target = NULL;
     if (best == NULL)

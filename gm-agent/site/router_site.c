@@ -88,9 +88,8 @@ static bool is_protected_lan(const struct topology_address *address, enum site_r
 const struct topology_address *router_site_address(const struct router_check *check,
                                                    const struct local_networks *networks, uint8_t family)
 {
-    const struct search search = {
-        check, networks->router_is_host ? SITE_RANK_UPLINK : SITE_RANK_TRANSIT,
-        site_choice_find(check->topology, family, is_protected_lan, check)};
+    const struct search search = {check, networks->router_is_host ? SITE_RANK_UPLINK : SITE_RANK_TRANSIT,
+                                  site_choice_find(check->topology, family, is_protected_lan, check)};
     return site_choice_find(check->topology, family, can_probe, &search);
 }
 

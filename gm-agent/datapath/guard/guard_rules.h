@@ -24,7 +24,7 @@
 /* The part of a datapath_state that the guard enforces. Can be compared with memcmp. */
 struct guard_policy {
     struct policy_list rules;
-    size_t acl_count; /* Entries of the group's or the last known ACL; 0 in receive-only mode. */
+    size_t acl_count;     /* Entries of the group's or the last known ACL; 0 in receive-only mode. */
     bool keeps_encrypted; /* A decrypted packet may not leave through an uplink in cleartext. */
     bool closed, ipv6_closed;
     bool unattended; /* No back end gives the router's own packets a LAN source address yet. */

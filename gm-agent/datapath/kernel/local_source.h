@@ -37,7 +37,7 @@ struct local_source {
     const struct gm_datapath_config *config;
     uint8_t family;
     uint32_t table;
-    uint32_t device;  /* that it leads to; 0: install nothing */
+    uint32_t device; /* that it leads to; 0: install nothing */
     /* At boot, the LANs cannot join their link group. If this is not 0, routes of at least this length count as
      * inside instead. */
     uint32_t inside_bits;
