@@ -25,6 +25,7 @@ table inet filter {
         iifname lan0 accept
         udp dport 9 accept
         meta ipsec exists accept
+        meta l4proto esp accept comment "A hub of 0.7.0 forwards ESP."
     }
 }
 table ip nat {
