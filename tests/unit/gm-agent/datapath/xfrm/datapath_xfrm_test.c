@@ -152,6 +152,9 @@ static void if_asked_to_it_leaves_all_in_force(void **state)
     assert_string_equal(run("ip xfrm policy; nft list ruleset"), "");
 }
 
+/* The policies of a closed member drop packets by requiring an SA that cannot exist. */
+static const char unused_spi[] = "spi 0x000000ff";
+
 static void be_closed(void)
 {
     no_keys();
@@ -174,7 +177,8 @@ static void policies_without_keys_are_not_taken_over(void **state)
     open_it();
     apply_ok();
     assert_false(dp->inherited);
-    assert_true(has("ip xfrm policy", "dst 172.16.0.0/12 dev wan \n\tdir out action block"));
+    assert_true(has("ip xfrm policy", "dst 172.16.0.0/12 dev wan \n\tdir out"));
+    assert_true(has("ip xfrm policy list dir out", unused_spi));
     assert_false(has("ip xfrm policy", "10.0.0.0/8"));
 }
 
@@ -196,7 +200,7 @@ static void a_closed_member_exempts_dns_until_registration(void **state)
     apply_ok();
     apply_ok();
     assert_true(has("ip xfrm policy", "src 100.64.1.1/32 dst 0.0.0.0/0 proto udp dport 53 dev wan"));
-    assert_int_equal(count_policies("action block"), blocking);
+    assert_int_equal(count_policies(unused_spi), blocking);
     f.state.closed = false;
     f.state.selector_count = 1;
     apply_ok();
