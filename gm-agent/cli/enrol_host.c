@@ -1,7 +1,5 @@
 #include "gm-agent/cli/enrol_host.h"
 
-#include <ifaddrs.h>
-#include <linux/netlink.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,7 +10,6 @@
 #include "base/text/confirm.h"
 #include "base/text/text_append.h"
 #include "gm-agent/config/instance.h"
-#include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/host/site_choice.h"
 #include "gm-agent/site/router_site.h"
 
@@ -21,6 +18,7 @@ constexpr int ANSWER_WAIT_MS = 60000;
 constexpr size_t QUESTION_MAX = 3; /* for each interface */
 
 static struct topology topology;
+static struct lan_routes routes;
 
 /* The devices of agent instances are named gdoiN. */
 static bool is_unlisted(const struct topology_link *link)
@@ -44,7 +42,7 @@ static void read_topology(const struct enrol_site *site)
         memcpy(config.more_wan[config.more_wan_count++], site->wan.names[i], GM_DEVICE_MAX);
     memcpy(config.lan, site->lan.names, sizeof(config.lan));
     config.lan_count = site->lan.count;
-    router_read_topology(&topology, &config);
+    router_read_routes(&topology, &routes, &config);
 }
 
 /* Routes can show that an interface is an uplink, because that role grants nothing. An unnumbered one has routes but
@@ -116,28 +114,12 @@ static bool require_both_lists(const struct enrol_site *site, const struct enrol
     return false;
 }
 
-/* Network managers assign no address to a port without a cable, so the topology omits it. */
-static bool has_unplugged_port()
-{
-    struct ifaddrs *list = nullptr;
-    struct netlink_socket *route = nullptr;
-    struct link_info link;
-    bool found = getifaddrs(&list) != 0 || netlink_socket_open(&route, NETLINK_ROUTE, 0) != E_OK;
-    for (const struct ifaddrs *at = list; at != nullptr && !found; at = at->ifa_next)
-        found = (at->ifa_flags & (IFF_UP | IFF_RUNNING | IFF_BROADCAST)) == (IFF_UP | IFF_BROADCAST) &&
-                topology_find(&topology, at->ifa_name) == nullptr &&
-                netlink_link_info(route, at->ifa_name, &link) == E_OK && link.master == 0;
-    netlink_socket_close(route);
-    freeifaddrs(list);
-    return found;
-}
-
 /* A new VLAN and a shared Ethernet WAN before BGP is up look the same, so only the sole remaining interface becomes a
  * LAN without the operator's word. It may be a second uplink if it leads to other routers, or if the LAN is unplugged. */
 static bool is_certainly_the_lan(const struct enrol_names *open)
 {
     return open->count == 1 && topology_find(&topology, open->names[0])->role == LINK_STUB &&
-           !has_unplugged_port();
+           !routes.has_unplugged_port;
 }
 
 bool enrol_host_list_interfaces(struct enrol_job *job)
@@ -200,7 +182,6 @@ static void assume_lans_are_up()
 static err_t add_site_address(char text[CONFIG_TEXT_MAX], const struct gm_config *config, void *context,
                               struct conf_error *)
 {
-    static struct lan_routes routes;
     static struct local_networks networks;
     const struct enrol_job *job = context;
     const struct gm_datapath_config *datapath = &config->datapath;

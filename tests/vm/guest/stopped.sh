@@ -53,11 +53,11 @@ at gm1 'addr del 192.168.13.1/24 dev lan0'
 check "the branch boots closed" agent close
 at gm1 'addr add 192.168.13.1/24 dev lan0'
 check "the router reaches its LANs" site_works
-at gm1 'addr del 10.1.13.2/24 dev wan0'
+at gm1 'addr del 10.1.13.2/24 dev wan0; link set wan0 down'
 start_gm 1
 check "an agent that waits for its uplink removes the rules of the boot" netlab_wait 20 eval '! netlab_in gm1 ip rule | grep suppress_prefixlength'
 netlab_stop gm1 OPEN
-at gm1 'addr add 10.1.13.2/24 dev wan0; route add default via 10.1.13.1'
+at gm1 'link set wan0 up; addr add 10.1.13.2/24 dev wan0; route add default via 10.1.13.1'
 check "the branch boots again" agent close
 netlab_capture wire wan gm1
 export_flows 2055
