@@ -61,11 +61,13 @@ netlab_in gm1 ip -6 rule add priority 206 lookup 100
 check "the agent's rules precede another program's" netlab_wait 10 sent 2 'esp and src fd00:1::1' send fd00:2::10
 netlab_in gm1 ip -6 rule delete lookup 100
 
-# A loopback address inside the ACL replaces the LAN's.
+# A loopback address inside the ACL does not replace the LAN's.
 at wan 'route add 192.168.255.1 via 10.1.13.2; route add fd00:1::ff via 2001:db8:1::2'
 at gm1 'address add 192.168.255.1/32 dev lo; address add fd00:1::ff/128 dev lo'
-check "a loopback address becomes the source" netlab_wait 10 sent 2 'esp and src 192.168.255.1' send "$(host 2)"
-check "also for IPv6" netlab_wait 10 sent 2 'esp and src fd00:1::ff' send fd00:2::10
+has_loopback() { netlab_in gm1 nft list set ip6 quorate_gdoi0_guard own | grep fd00:1::ff; }
+check "the agent sees two new loopback addresses" netlab_wait 10 has_loopback
+check "the LAN's address remains the source" sent 2 'esp and src 192.168.13.1' send "$(host 2)"
+check "also for IPv6" sent 2 'esp and src fd00:1::1' send fd00:2::10
 check "replies return to both" eval "reach gm1 $(host 2) && reach gm1 fd00:2::10"
 at gm1 'address delete fd00:1::ff/128 dev lo'
 
