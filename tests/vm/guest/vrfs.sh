@@ -37,6 +37,7 @@ start_all 1 2 3
 at gm1 'link add vlan20 up master red type veth; addr add 192.168.20.1/24 dev vlan20'
 check "red enables forwarding on a new interface" netlab_wait 10 forwards vlan20
 for name in lan1 all; do check "but not on $name" not forwards $name; done
+at gm1 'link del vlan20'
 netlab_start gm4 gm1 gm-agent -c "$NETLAB_DIR/gm4.conf"
 
 both() { reach "$1" "${@:3}" "$(host "$2")" && reach "$1" "${@:3}" "fd00:$2::10"; } # NAMESPACE SITE [OPTION...]
