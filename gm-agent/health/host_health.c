@@ -31,12 +31,10 @@ static bool has_finding(const struct host_health *health, enum finding_evidence 
 }
 
 /* A firewall reload drops a few packets, which have nothing to do with any finding. */
-static bool finding_explains_drops(const struct host_health *health, const struct host_sample *sample,
-                                   const struct condition_list *symptoms)
+static bool finding_explains_drops(const struct host_health *health, const struct host_sample *sample)
 {
     return sample->traffic.drops.repairs == health->period_start.drops.repairs &&
-           (condition_find(symptoms, COND_DROPS_UNLISTED) != nullptr ||
-            has_finding(health, EVIDENCE_NO_DROPS) || has_finding(health, EVIDENCE_TRAFFIC));
+           (has_finding(health, EVIDENCE_NO_DROPS) || has_finding(health, EVIDENCE_TRAFFIC));
 }
 
 static void find_unlisted_drops(const struct host_health *health, const struct traffic_sample *before,
@@ -58,7 +56,7 @@ static void watch_traffic(struct host_health *health, const struct host_sample *
     if (works && health->worked) {
         traffic_symptoms(&health->period_start, &sample->traffic, true, &symptoms);
         find_unlisted_drops(health, &health->period_start, &sample->traffic, &symptoms);
-        traffic_watch_update(watch, &symptoms, finding_explains_drops(health, sample, &symptoms));
+        traffic_watch_update(watch, &symptoms, finding_explains_drops(health, sample));
         traffic_watch_hold(watch, &symptoms, &health->period_start, &sample->traffic,
                            gm_reports_interval_ms(&sample->agent->reports));
     } else {

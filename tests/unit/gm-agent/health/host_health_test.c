@@ -337,7 +337,22 @@ static void an_unlisted_interface_fails_only_with_drops_of_its_own(void **state)
     snprintf(sample.traffic.drops.inbound_interface, GUARD_INTERFACES_MAX, "wan0, eth22");
     assert_int_equal(run(w, &s, SETTLE_PERIODS), COND_UNLISTED);
     snprintf(sample.traffic.drops.inbound_interface, GUARD_INTERFACES_MAX, "wan0, eth2");
-    assert_int_equal(run(w, &s, 1), COND_DROPS_UNLISTED);
+    assert_int_equal(run(w, &s, TRAFFIC_RAISE_PERIODS), COND_DROPS_UNLISTED);
+    world_close(w);
+}
+
+static void stray_cleartext_on_an_unlisted_uplink_raises_no_alarm(void **state)
+{
+    (void)state;
+    struct world *w = open_host();
+    const struct scenario idle = {.has_finding = true, .finding = FINDING_UNLISTED_ROUTER};
+    const struct scenario busy = {
+        .has_finding = true, .finding = FINDING_UNLISTED_ROUTER, .drops = DROP(INBOUND)};
+    snprintf(sample.traffic.drops.inbound_interface, GUARD_INTERFACES_MAX, "eth2");
+    assert_int_equal(run(w, &idle, SETTLE_PERIODS), COND_ROUTER_ADVICE);
+    assert_int_equal(run(w, &busy, 1), COND_ROUTER_ADVICE);
+    assert_int_equal(run(w, &busy, TRAFFIC_RAISE_PERIODS), COND_DROPS_UNLISTED);
+    assert_int_equal(run(w, &idle, TRAFFIC_CLEAR_PERIODS), COND_ROUTER_ADVICE);
     world_close(w);
 }
 
@@ -354,6 +369,7 @@ int main(void)
         cmocka_unit_test(a_refresh_outlasts_an_older_inspection_and_is_logged_once),
         cmocka_unit_test(a_firewall_finding_is_logged_once_when_it_becomes_a_fault),
         cmocka_unit_test(an_unlisted_interface_fails_only_with_drops_of_its_own),
+        cmocka_unit_test(stray_cleartext_on_an_unlisted_uplink_raises_no_alarm),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
