@@ -77,7 +77,7 @@ static bool is_internet_line(const struct check *check, const struct path *path,
     const struct prefix remote = host_of(packet, path->inbound);
     const struct addr *source =
         topology_lan_address(topology, path->inbound ? &path->hosts.dst : &path->hosts.src);
-    return uplink != nullptr && uplink->role == LINK_TRANSIT && check_wan_is_routed(topology) &&
+    return uplink != nullptr && uplink->role == LINK_TRANSIT && topology_has_routes(topology, LINK_WAN) &&
            uplink->index == topology->default_route[packet->ipv6].index &&
            check_link_to(check, source, &remote.addr) != uplink;
 }

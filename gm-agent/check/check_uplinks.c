@@ -8,7 +8,7 @@ static void check_routes(const struct check *check)
 {
     const struct gm_datapath_config *config = check->router.config;
     const struct topology *topology = check->router.topology;
-    const bool routed = check_wan_is_routed(topology);
+    const bool routed = topology_has_routes(topology, LINK_WAN);
     const char *unlisted = nullptr;
     size_t uplinks = 1 + config->more_wan_count;
     for (size_t i = 0; i < topology->link_count; i++) {

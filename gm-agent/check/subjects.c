@@ -35,15 +35,6 @@ bool check_protects_lan(const struct check *check, const char *lan)
     return router_protects(&check->router, &sent, &(struct selector){});
 }
 
-bool check_wan_is_routed(const struct topology *topology)
-{
-    for (const struct topology_link *link = topology->links; link < topology->links + topology->link_count;
-         link++)
-        if (link->role == LINK_WAN && (link->has_route[0] || link->has_route[1]))
-            return true;
-    return false;
-}
-
 /* With "xfrm", outbound packets show the first listed uplink that is up, whichever uplink they take.
  * If none is up, they show the one with the preferred default route. */
 const char *check_shown_uplink(const struct check *check, const char *uplink)

@@ -21,7 +21,6 @@ const char *check_shown_uplink(const struct check *check, const char *uplink);
 bool check_a_lan_forwards(const struct check *check);
 /* Like router_protects, for the first IPv4 network of a LAN. */
 bool check_protects_lan(const struct check *check, const char *lan);
-bool check_wan_is_routed(const struct topology *topology);
 
 /* check_forwarding.c */
 void check_forwarding(const struct check *check);

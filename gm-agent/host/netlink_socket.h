@@ -15,6 +15,7 @@ enum {
     NETLINK_SOCKET_TIMEOUT_S = 2,
     NETLINK_SOCKET_DUMP_TRIES = 8,
     NETLINK_ROUTE_PROTOCOL = 84, /* Marks the agent's routes and rules. OVN uses the same number. */
+    NETLINK_LOOPBACK_INDEX = 1,
 };
 
 struct addr;

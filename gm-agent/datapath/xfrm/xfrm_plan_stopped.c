@@ -49,7 +49,6 @@ static void allow_local_sources(struct stopped *s, const struct datapath_state *
 /* The router's own addresses are on the loopback or VRF interface. Another instance's LANs may send to them. */
 static void require_esp(struct stopped *s, const struct selector *match, const struct topology *topology)
 {
-    constexpr uint32_t loopback_index = 1;
     bool has_peer = false;
     s->is_complete |= s->order == SELECTOR_MAX;
     if (s->is_complete)
@@ -65,7 +64,7 @@ static void require_esp(struct stopped *s, const struct selector *match, const s
             xfrm_plan_add(s->plan, &policy);
     }
     policy.dir = XFRM_POLICY_IN;
-    policy.ifindex = topology->vrf_index != 0 ? topology->vrf_index : loopback_index;
+    policy.ifindex = topology->vrf_index != 0 ? topology->vrf_index : NETLINK_LOOPBACK_INDEX;
     if (!has_peer)
         xfrm_plan_add(s->plan, &policy);
 }

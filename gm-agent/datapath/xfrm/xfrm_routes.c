@@ -7,8 +7,6 @@
 #include "base/ignore.h"
 #include "gm-agent/datapath/xfrm/xfrm_plan.h"
 
-enum { LOOPBACK_INDEX = 1 };
-
 /* The firewall sees the preferred route as the output interface of all protected cleartext. Listed uplinks
  * come first. */
 enum { METRIC_UNLISTED = XFRM_LISTED_MAX, METRIC_DUMMY, METRIC_PROBE };
@@ -120,7 +118,7 @@ static void remove_uplink(const struct xfrm_host *host, uint32_t index, uint32_t
 /* The kernel checks a source address against the local table, even in a VRF. */
 static err_t change_source(const struct xfrm_host *host, enum route_change change)
 {
-    const struct host_route route = {xfrm_plan_source(&host->site), LOOPBACK_INDEX, RT_TABLE_LOCAL,
+    const struct host_route route = {xfrm_plan_source(&host->site), NETLINK_LOOPBACK_INDEX, RT_TABLE_LOCAL,
                                      .local = true};
     return change_route(host->route, &route, change);
 }
