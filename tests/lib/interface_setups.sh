@@ -61,8 +61,11 @@ plan_shared_flows() {
     flow shared-beyond-in core "$beyond" 0 h0 "${h0}10" 0 device=up3
 }
 
-# No flow uses this uplink, but it has no routes, so the protected traffic of its network would be dropped.
-has_blocked_uplink() { is wan1 unlisted && is routing single && ! is acl foreign && { is links covered || is acl any; }; }
+# An unlisted interface without routes must be named if the ACL protects its network, even while no flow fails there.
+has_blocked_interface() {
+    ! is acl foreign || return
+    is shared bare || { is switch netfilter && is acl any; } || { is wan1 unlisted && is routing single && { is links covered || is acl any; }; }
+}
 
 # An interface on which protected flows fail closed must be named with the command that lists it.
 names_unlisted_interfaces() {
