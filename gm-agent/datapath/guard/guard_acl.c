@@ -171,8 +171,15 @@ static void accept_qualified(struct nft_batch *b, const char *chain, const struc
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
+static void begin_bfd_echo(struct nft_batch *b, const char *chain)
+{
+    nft_rule_begin(b, chain);
+    nft_match_transport(b, IPPROTO_UDP);
+    nft_match_port(b, DST_PORT_AT, BFD_ECHO_PORT);
+}
+
 /* Postrouting sees forwarded packets too, and NAT or a forged source can give them the router's address. This chain
- * accepts the router's own packets, and those that return to an uplink. In a VRF, every packet has the same input
+ * accepts the router's own packets, and BFD echo packets from an uplink. In a VRF, every packet has the same input
  * interface. There the chain accepts packets of a socket, TCP segments that outlive one, and BFD echo packets. */
 static void add_unless_from_host(struct nft_batch *b, const char *chain, const struct guard_input *in,
                                  struct nft_action otherwise)
@@ -181,7 +188,9 @@ static void add_unless_from_host(struct nft_batch *b, const char *chain, const s
     nft_rule_begin(b, chain);
     guard_match_input(b, false);
     nft_rule_finish(b, NF_ACCEPT, NULL);
-    guard_accept_devices(b, chain, NFT_META_IIFNAME, "uplinks");
+    begin_bfd_echo(b, chain);
+    nft_match_device_in(b, NFT_META_IIFNAME, "uplinks");
+    nft_rule_finish(b, NF_ACCEPT, NULL);
     if (guard_in_vrf(in) || guard_awaits_vrf(in)) {
         nft_rule_begin(b, chain);
         guard_match_socket(b);
@@ -193,9 +202,7 @@ static void add_unless_from_host(struct nft_batch *b, const char *chain, const s
         nft_rule_begin(b, chain);
         nft_match_address_in(b, false, "own");
         nft_rule_finish(b, otherwise.verdict, otherwise.target);
-        nft_rule_begin(b, chain);
-        nft_match_transport(b, IPPROTO_UDP);
-        nft_match_port(b, DST_PORT_AT, BFD_ECHO_PORT);
+        begin_bfd_echo(b, chain);
         nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, is_ipv6(b) ? IP6_AT_HOPS : IP4_AT_TTL, 1, NFT_REG_1);
         nft_compare(b, NFT_REG_1, true, &(uint8_t){UINT8_MAX - 1}, 1); /* BFD sends with a TTL of 255. */
         nft_rule_finish(b, NF_ACCEPT, NULL);
