@@ -18,6 +18,7 @@ struct walk {
     const struct agent *agent;
     const struct topology *topology; /* May be NULL. */
     const struct trace_request *request;
+    bool is_from_lan; /* False for a host on an unlisted interface. */
     uint64_t now_ms;
     struct datapath_state state;
     struct policy_list list;
@@ -106,7 +107,7 @@ static const struct topology_link *link_of(const struct walk *w, const struct ad
 static enum policy_path path_of(const struct walk *w)
 {
     const struct ip_packet *packet = &w->request->packet;
-    if (w->request->from == TRACE_LAN)
+    if (w->is_from_lan)
         return link_of(w, &packet->src, false) != NULL ? POLICY_SENT : POLICY_FORWARD_OUT;
     return link_of(w, &packet->dst, false) != NULL ? POLICY_RECEIVED : POLICY_FORWARD_IN;
 }
@@ -300,6 +301,22 @@ static void from_wan(struct walk *w)
         pass(w);
 }
 
+static void from_host(struct walk *w)
+{
+    const struct addr *src = &w->request->packet.src;
+    const struct topology_link *ingress = link_of(w, src, true);
+    w->is_from_lan =
+        ingress == nullptr || link_of(w, src, false) != nullptr || !topology_may_be_forgotten_lan(ingress);
+    if (w->is_from_lan) {
+        from_lan(w);
+        return;
+    }
+    step(w, "interface",
+         "%s is not listed, so it counts as an uplink; if it is a LAN, run %s interface lan %s",
+         ingress->name, w->agent->config->datapath.command, ingress->name);
+    from_wan(w);
+}
+
 /* Earlier entries do not matter, because the sender may not know a local deny entry. */
 static bool group_protects(const struct walk *w)
 {
@@ -338,7 +355,7 @@ static void check_takeover(struct walk *w)
         return;
     if (w->request->from == TRACE_ESP)
         decide(w, TRACE_UNKNOWN, "decrypted if the previous run left a valid key with this SPI");
-    else if (w->policy.action == POLICY_PROTECT && w->request->from == TRACE_LAN)
+    else if (w->policy.action == POLICY_PROTECT && w->is_from_lan)
         decide(w, TRACE_UNKNOWN, "encrypted with the previous run's key until it expires, then dropped");
     else if (w->out->verdict == TRACE_DROP || allowed)
         decide(w, TRACE_UNKNOWN, "the previous run's policy decides until this member has registered");
@@ -372,7 +389,7 @@ void trace_run(const struct status_view *view, const struct trace_request *reque
     check_registration(&w);
     switch (request->from) {
     case TRACE_LAN:
-        from_lan(&w);
+        from_host(&w);
         break;
     case TRACE_WAN:
         from_wan(&w);
