@@ -267,8 +267,23 @@ static bool needs_preserving(const struct route_rule *rule)
     return rule->action == ROUTE_RULE_LOOKUP && rule->table != RT_TABLE_MAIN && !by_transport;
 }
 
-/* The shift is even, so that find_installed can recover it. It does not depend on the ACL, so that the blocks of
+/* The block precedes the first rival, and any rule that it would otherwise enclose, because its jumps would skip that.
+ * The shift is even, so that find_installed can recover it. It does not depend on the ACL, so that the blocks of
  * all instances stay together. */
+static uint32_t find_shift(const struct route_rule *rules, size_t count, uint32_t needed,
+                           const struct topology *topology)
+{
+    uint32_t next = LOCAL_SOURCE_PRIORITY_END + 1;
+    for (size_t i = count; i-- > 0;) {
+        const struct route_rule *rule = &rules[i];
+        if (rule->foreign && rule->priority >= needed && rule->priority < next &&
+            (rule->priority + PRIORITY_SPAN + 1 >= next ||
+             (may_decide_first(rule) && is_rival(rule, topology))))
+            next = rule->priority;
+    }
+    return (LOCAL_SOURCE_PRIORITY_END + 2 - next) & ~1u;
+}
+
 static void pass_rule(struct local_source_position *position, const struct route_rule *rule,
                       const struct datapath_state *state)
 {
@@ -278,10 +293,8 @@ static void pass_rule(struct local_source_position *position, const struct route
             position->rival = rule->priority;
         return;
     }
-    if (position->shift == 0 && is_rival(rule, state->topology))
-        position->shift = (LOCAL_SOURCE_PRIORITY_END + 2 - rule->priority) & ~1u;
-    if (position->shift == 0 || !needs_preserving(rule) || !meets_acl(dst, state) ||
-        position->passed_count == LOCAL_SOURCE_PASSED_MAX)
+    if (rule->priority + position->shift <= LOCAL_SOURCE_PRIORITY_END || !needs_preserving(rule) ||
+        !meets_acl(dst, state) || position->passed_count == LOCAL_SOURCE_PASSED_MAX)
         return;
     position->passed[position->passed_count] = *rule;
     position->passed[position->passed_count++].dst = *dst;
@@ -299,6 +312,7 @@ err_t local_source_find_position(struct netlink_socket *netlink, const struct da
     for (size_t i = 0; i < count; i++)
         if (rules[i].foreign && rules[i].l3mdev && rules[i].action == ROUTE_RULE_LOOKUP)
             out->needed = rules[i].priority + PRIORITY_MIN + PRIORITY_SPAN;
+    out->shift = find_shift(rules, count, out->needed, state->topology);
     for (size_t i = 0; i < count; i++)
         if (may_decide_first(&rules[i]))
             pass_rule(out, &rules[i], state);

@@ -59,6 +59,10 @@ check "a protocol that the ACL denies leaves in cleartext" sent 2 'udp port 515'
 at gm1 'route add default via 2001:db8:1::1 table 100'
 netlab_in gm1 ip -6 rule add priority 206 lookup 100
 check "the agent's rules precede another program's" netlab_wait 10 sent 2 'esp and src fd00:1::1' send fd00:2::10
+netlab_in gm1 ip -6 rule add priority 190 from fd00:1::1 to fd00:2::11 prohibit
+is_prohibited() { not netlab_in gm1 ip -6 route get fd00:2::11 from fd00:1::1; }
+check "a rule just before that one still applies to a bound socket" netlab_wait 10 is_prohibited
+netlab_in gm1 ip -6 rule delete priority 190 prohibit
 netlab_in gm1 ip -6 rule delete lookup 100
 
 # A loopback address inside the ACL does not replace the LAN's.
