@@ -286,14 +286,15 @@ static void from_lan(struct walk *w)
         pass(w);
 }
 
-static void from_wan(struct walk *w)
+/* uplink is the one that the packet crosses, or NULL. */
+static void from_wan(struct walk *w, const struct topology_link *uplink)
 {
     const bool permitted = check_policy(w);
     if (permitted)
         check_direction(w);
     if (w->policy.action == POLICY_PROTECT || w->policy.action == POLICY_BLOCK)
         drop(w, DP_NOT_IPSEC, "the policy requires encryption, but the packet is cleartext");
-    else if (is_closed_to(w, route_of(w, &w->request->packet.dst, &w->request->packet.src)))
+    else if (is_closed_to(w, uplink))
         drop(w, DP_NOT_IPSEC, "this member is closed until it has a policy");
     else if (permitted)
         decide(w, TRACE_CLEAR, "this member also accepts cleartext");
@@ -314,7 +315,7 @@ static void from_host(struct walk *w)
     step(w, "interface",
          "%s is not listed, so it counts as an uplink; if it is a LAN, run %s interface lan %s",
          ingress->name, w->agent->config->datapath.command, ingress->name);
-    from_wan(w);
+    from_wan(w, route_of(w, src, &w->request->packet.dst));
 }
 
 /* Earlier entries do not matter, because the sender may not know a local deny entry. */
@@ -392,7 +393,7 @@ void trace_run(const struct status_view *view, const struct trace_request *reque
         from_host(&w);
         break;
     case TRACE_WAN:
-        from_wan(&w);
+        from_wan(&w, route_of(&w, &request->packet.dst, &request->packet.src));
         break;
     case TRACE_ESP:
         from_esp(&w);

@@ -64,7 +64,8 @@ plan_shared_flows() {
 # An unlisted interface without routes must be named if the ACL protects its network, even while no flow fails there.
 has_blocked_interface() {
     ! is acl foreign || return
-    is shared bare || { is switch netfilter && is acl any; } || { is wan1 unlisted && is routing single && { is links covered || is acl any; }; }
+    is shared bare || { is switch netfilter && is acl any; } ||
+        { is wan1 unlisted && is routing single && is addressing none && { is links covered || is acl any; }; }
 }
 
 # An interface on which protected flows fail closed must be named with the command that lists it.
