@@ -99,13 +99,18 @@ static bool apply(const struct request *r)
     const bool answers = status_answered(r->status_socket);
     if (answers && r->previous == r->role && has_read_file(r))
         return true;
-    if (manager == SERVICE_MANAGER_SYSTEMD && service_unit_control("is-active", unit)) {
-        const bool is_restarted = service_unit_control("try-restart", unit);
-        if (is_restarted)
-            printf("Restarted %s.\n", unit);
-        else
+    if (manager == SERVICE_MANAGER_SYSTEMD) {
+        /* A unit that is still starting is not active, but may already have read the file. */
+        const bool was_active = service_unit_control("is-active", unit);
+        const bool is_accepted = service_unit_control("try-restart", unit);
+        if (was_active && !is_accepted) {
             fprintf(stderr, "gm-agent: cannot restart the service; see journalctl -u %s\n", unit);
-        return is_restarted;
+            return false;
+        }
+        if (is_accepted && service_unit_control("is-active", unit)) {
+            printf("Restarted %s.\n", unit);
+            return true;
+        }
     }
     if (!answers)
         puts("The setting takes effect when the agent next starts.");

@@ -119,6 +119,12 @@ check "listing it restarts the service" ends_with 0 '^Restarted gm-agent' 'gm-ag
 check "the agent then uses the list" netlab_wait 10 ends_with 0 'Additional uplink: inet0' 'gm-agent show crypto ipsec sa'
 check "a repetition does not restart it" output_lacks Restarted booted gm-agent interface wan inet0
 booted sh -c 'ip link del inet0; sed -i "s/, .inet0.//" /etc/quorate/gm-agent.conf'
+booted sh -ec 'ip link add extra0 type veth peer name extra1; mkdir /run/systemd/system/gm-agent.service.d
+    printf "[Service]\nExecStartPost=sleep 3\n" > /run/systemd/system/gm-agent.service.d/slow.conf; systemctl daemon-reload; systemctl restart --no-block gm-agent'
+require "the service is starting" netlab_wait 10 ends_with 0 start-post 'systemctl show --property=SubState gm-agent'
+check "a command during a restart takes effect too" ends_with 0 '^Restarted gm-agent' 'gm-agent interface lan extra0'
+booted sh -c 'rm -r /run/systemd/system/gm-agent.service.d; sed -i "s/, .extra0.//" /etc/quorate/gm-agent.conf'
+booted sed -i /^status_socket/d /etc/quorate/gm-agent.conf # The remaining checks use its default.
 
 require "the branch reboots" reboot_branch
 check "traffic passes again" netlab_wait 30 pings
