@@ -1,5 +1,7 @@
 #include "gm-agent/config/directories.h"
 
+#include <fnmatch.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,6 +37,19 @@ void directories_create(const struct gm_config *config)
     directories_create_for(config->status_socket);
     directories_create_for(config->state_file);
     directories_create_for(config->datapath.counter_file);
+}
+
+void directories_default_socket(struct gm_config *config, const char *config_path)
+{
+    static const char suffix[] = ".conf";
+    char standard_path[PATH_MAX];
+    struct stat given, found;
+    const char *name = basename(config_path);
+    snprintf(standard_path, sizeof(standard_path), "/etc/quorate/%s", name);
+    if (fnmatch("gm-agent*.conf", name, 0) == 0 && stat(config_path, &given) == 0 &&
+        stat(standard_path, &found) == 0 && given.st_dev == found.st_dev && given.st_ino == found.st_ino)
+        snprintf(config->status_socket, sizeof(config->status_socket), "/run/quorate/%.*s.sock",
+                 (int)(strlen(name) - strlen(suffix)), name);
 }
 
 /* The file is next to the status socket, unless a reboot would erase it there. */
