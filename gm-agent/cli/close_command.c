@@ -25,7 +25,8 @@ static int close_all(const char *config_path)
 static int close_branch(const char *config_path)
 {
     static struct gm_config config;
-    if (!command_load_config(&config, config_path))
+    if (!command_load_config(&config, config_path) &&
+        gm_config_load_without_credentials(&config, config_path, &(struct conf_error){}) != E_OK)
         return close_all(config_path);
     static struct learned learned;
     static struct exemptions exemptions;

@@ -22,7 +22,10 @@ ping_h2 > /dev/null
 netlab_stop open INT
 check "a router without an agent forwards in clear" [ "$(in_clear open)" -gt 0 ]
 
-check "gm-agent close" close_branch
+mv "$(netlab_psk)" "$NETLAB_DIR/lost"
+check "gm-agent close works although the key file is missing" close_branch
+check "it has installed the guard" rules
+mv "$NETLAB_DIR/lost" "$NETLAB_DIR/psk"
 netlab_capture closed wan gm1
 check "from then on hosts reach nobody" bash -c "! ip netns exec $(netlab_ns h1) ping -q -c 3 -i 0.1 -W 1 192.168.14.10 > /dev/null"
 check "the router itself does" netlab_in gm1 ping -q -c 1 -W 2 10.1.11.2
