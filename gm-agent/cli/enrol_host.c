@@ -51,9 +51,16 @@ static bool is_uplink(const struct enrol_job *job, const struct topology_link *l
                       bool is_unnumbered_wanted)
 {
     char other[INSTANCE_PATH_MAX];
-    return link->has_default[0] || link->has_default[1] || strcmp(link->name, job->site.device) == 0 ||
-           (is_unnumbered_wanted && !link->has_address) ||
+    return link->has_default[0] || link->has_default[1] || (is_unnumbered_wanted && !link->has_address) ||
            instance_find_interface(job->config_path, link->name, GM_ROLE_WAN, other);
+}
+
+/* A router can also be enrolled under a LAN address. Its interface then leads nowhere, while another one does. */
+static bool is_enrolled_on_uplink(const struct enrol_site *site)
+{
+    if (site->lan.count > 0)
+        return !enrol_names_has(&site->lan, site->device);
+    return topology_has_routes(&topology, LINK_WAN) || !topology_has_routes(&topology, LINK_TRANSIT);
 }
 
 static bool find_uplinks(struct enrol_job *job)
@@ -63,12 +70,13 @@ static bool find_uplinks(struct enrol_job *job)
     const struct topology_link *own = topology_find(&topology, site->device);
     const bool is_unnumbered_wanted = site->wan.count == 0 && own != nullptr && own->loopback;
     bool fits = true;
-    if (site->wan.count == 0 && !is_unnumbered_wanted && !enrol_names_has(&site->lan, site->device))
+    if (site->wan.count == 0 && !is_unnumbered_wanted && is_enrolled_on_uplink(site))
         fits = enrol_names_add(&site->wan, site->device);
     for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
          link++)
         if (fits && is_unlisted(link) && is_uplink(job, link, is_unnumbered_wanted))
             fits = enrol_names_add(&site->wan, link->name);
+    read_topology(site);
     return fits;
 }
 
@@ -114,12 +122,33 @@ static bool require_both_lists(const struct enrol_site *site, const struct enrol
     return false;
 }
 
-/* A new VLAN and a shared Ethernet WAN before BGP is up look the same, so only the sole remaining interface becomes a
- * LAN without the operator's word. It may be a second uplink if it leads to other routers, or if the LAN is unplugged. */
-static bool is_certainly_the_lan(const struct enrol_names *open)
+/* True if the hosts could be on a port that has no address yet, or on a guest bridge that is in use. */
+static bool may_have_other_lan()
 {
-    return open->count == 1 && topology_find(&topology, open->names[0])->role == LINK_STUB &&
-           !routes.has_unplugged_port;
+    for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
+         link++)
+        if (link->holds_guests && link->running)
+            return true;
+    return routes.has_bare_port;
+}
+
+static bool has_room_for_hosts(const struct topology_link *link)
+{
+    constexpr unsigned link_host_bits = 2; /* as in a /30 */
+    for (const struct topology_address *a = topology.addresses;
+         a < topology.addresses + topology.address_count; a++)
+        if (&topology.links[a->link] == link && a->network.bits + link_host_bits < 8 * addr_len(&a->local))
+            return true;
+    return false;
+}
+
+/* A new VLAN and a shared Ethernet WAN before BGP is up look the same. Without the operator's word, an interface
+ * becomes a LAN only if nothing else can be one, and nothing suggests that it is an uplink. */
+static bool is_certainly_the_lan(const struct enrol_site *site, const struct enrol_names *open)
+{
+    const struct topology_link *link = open->count == 1 ? topology_find(&topology, open->names[0]) : nullptr;
+    return link != nullptr && link->role == LINK_STUB && strcmp(link->name, site->device) != 0 &&
+           has_room_for_hosts(link) && !may_have_other_lan();
 }
 
 bool enrol_host_list_interfaces(struct enrol_job *job)
@@ -139,7 +168,7 @@ bool enrol_host_list_interfaces(struct enrol_job *job)
             !instance_find_interface(job->config_path, link->name, GM_ROLE_LAN, other))
             fits = enrol_names_add(&open, link->name);
     }
-    if (site->wan.count > 0 && site->lan.count == 0 && is_certainly_the_lan(&open))
+    if (site->wan.count > 0 && site->lan.count == 0 && is_certainly_the_lan(site, &open))
         return enrol_names_add(&site->lan, open.names[0]);
     for (size_t i = 0; i < open.count && fits; i++) {
         struct enrol_names *list = ask(site, topology_find(&topology, open.names[i]), &is_interactive);

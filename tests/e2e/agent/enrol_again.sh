@@ -72,7 +72,19 @@ check "two uplinks are kept" writes 'wan = [ "wan0", "wan1" ]; lan = [ "lan0" ];
 check "an uncertain interface is named with its command" grep "Not listed: lan1 .*gm-agent -c $conf interface lan lan1" "$out"
 check "on a terminal, enrolment asks, and repeats a question" answers lan yes wan skip
 check "the answers are written" grep -F 'wan = [ "wan0", "wan1" ]; lan = [ "lan0" ];' "$conf"
-at 'link delete lan1; route add default via 10.2.0.1 metric 50; address add 192.168.113.1/24 dev lan0 label lan0:1; link set lan0 down'
+asks_for_lan() { rm -f "$conf"; ! enrols 10.1.11.2 "$@" > "$out" 2>&1 && grep 'cannot determine the LAN' "$out"; }
+at 'link delete lan1; address flush dev lan0'
+check "a second uplink is not taken for a LAN that has no address yet" asks_for_lan
+at 'link add virbr0 up type bridge; link set lan0 master virbr0; address add 192.168.13.1/24 dev virbr0'
+check "or whose hosts are guests" netlab_wait 5 asks_for_lan
+at 'link delete virbr0; address add 192.168.13.1/24 dev lan0'
+enrols_on_lan() { # OPTION...
+    rm -f "$conf"
+    agent enrol --server 10.1.11.2 --token "$(netlab_ksctl 1 enrol token G1 192.168.13.1)" "$@" < /dev/null 2>&1 | tee "$out"
+}
+check "the LAN of the member's address is not taken for an uplink" eval 'enrols_on_lan | grep "Candidates: .*lan0"'
+check "also if --wan names the uplink" eval 'enrols_on_lan --wan wan0 --lan wan1 | grep "Not listed: lan0"'
+at 'route add default via 10.2.0.1 metric 50; address add 192.168.113.1/24 dev lan0 label lan0:1; link set lan0 down'
 at 'address add 192.168.255.1/32 dev lo label lo:1; link add docker0 up type bridge; address add 172.17.0.1/16 dev docker0'
 at 'link add vrrp0 link lan0 type macvlan; address add 192.168.13.254/24 dev vrrp0'
 check "a default route makes an uplink; aliases, guest bridges and macvlans need no entry" writes 'wan = [ "wan0", "wan1" ]; lan = [ "lan0" ];'
