@@ -6,6 +6,7 @@
 #include "base/conf/conf_edit.h"
 #include "gm-agent/cli/service_unit.h"
 #include "gm-agent/config/config_edit.h"
+#include "gm-agent/daemon/state_file.h"
 #include "gm-agent/daemon/status_client.h"
 #include "gm-agent/site/router.h"
 
@@ -21,21 +22,48 @@ struct request {
 
 #define refuse(error, ...) (snprintf((error)->message, sizeof((error)->message), __VA_ARGS__), E_CONFIG)
 
+static struct topology topology;
+
 /* The topology omits most unlisted interfaces, so the name replaces the LANs. */
-static bool is_in_other_vrf(const struct gm_datapath_config *datapath, const char *name)
+static const struct topology_link *read_as_lan(const struct gm_datapath_config *datapath, const char *name)
 {
-    static struct topology topology;
     struct gm_datapath_config trial = *datapath;
     snprintf(trial.lan[0], sizeof(trial.lan[0]), "%s", name);
     trial.lan_count = 1;
     router_read_topology(&topology, &trial);
-    const struct topology_link *link = topology_find(&topology, name);
+    return topology_find(&topology, name);
+}
+
+static bool is_in_other_vrf(const struct gm_datapath_config *datapath, const char *name)
+{
+    const struct topology_link *link = read_as_lan(datapath, name);
     return link != nullptr && topology.vrf_known && link->vrf_index != topology.vrf_index;
 }
 
-static err_t check(const struct request *r, const struct gm_datapath_config *datapath,
-                   struct conf_error *error)
+/* True if the instance does not list the interface, although its stored ACL protects a network there. */
+static bool needs_as_lan(const struct gm_config *config, const void *name)
 {
+    static struct learned learned;
+    struct gm_addresses addresses;
+    gm_addresses_init(&addresses, config);
+    if (gm_config_role(&config->datapath, name) == GM_ROLE_LAN ||
+        state_file_load(&learned, &addresses) != nullptr)
+        return false;
+    const struct topology_link *link = read_as_lan(&config->datapath, name);
+    const struct router_check router = {&config->datapath, &topology, learned.acl,
+                                        .acl_count = learned.acl_count};
+    for (const struct topology_address *a = topology.addresses;
+         a < topology.addresses + topology.address_count; a++) {
+        const struct selector sent = {.src = a->network, .dst.addr.family = a->local.family};
+        if (&topology.links[a->link] == link && router_protects(&router, &sent, &(struct selector){}))
+            return true;
+    }
+    return false;
+}
+
+static err_t check(const struct request *r, const struct gm_config *config, struct conf_error *error)
+{
+    const struct gm_datapath_config *datapath = &config->datapath;
     const enum gm_role opposite = r->role == GM_ROLE_LAN ? GM_ROLE_WAN : GM_ROLE_LAN;
     const size_t counts[] = {[GM_ROLE_LAN] = datapath->lan_count,
                              [GM_ROLE_WAN] = 1 + datapath->more_wan_count};
@@ -58,6 +86,12 @@ static err_t check(const struct request *r, const struct gm_datapath_config *dat
     /* Instances may share an interface, but only in the same role. */
     if (instance_find_interface(r->path, r->name, opposite, other))
         return refuse(error, "it is another instance's %s; remove it from %s first", nouns[opposite], other);
+    /* An instance ignores the traffic of another one's LAN, which would therefore leave in cleartext. */
+    if (r->role == GM_ROLE_LAN && !needs_as_lan(config, r->name) &&
+        instance_find(r->path, needs_as_lan, r->name, other))
+        return refuse(
+            error, "another instance's ACL protects its network; first run gm-agent -c %s interface lan %s",
+            other, r->name);
     return E_OK;
 }
 
@@ -70,7 +104,7 @@ static err_t edit(char text[CONFIG_TEXT_MAX], const struct gm_config *config, vo
     memcpy(r->status_socket, config->status_socket, sizeof(r->status_socket));
     if (r->previous == r->role)
         return E_OK;
-    const err_t err = check(r, &config->datapath, error);
+    const err_t err = check(r, config, error);
     if (err != E_OK)
         return err;
     snprintf(item, sizeof(item), "\"%s\"", r->name);

@@ -24,11 +24,9 @@ bool instance_is_same_file(const char *a, const char *b)
                                  first.st_dev == second.st_dev && first.st_ino == second.st_ino);
 }
 
-typedef bool instance_filter(const struct gm_config *other, const void *context);
-
 /* A file that does not load cannot start an agent. */
-static bool find_other(const char *config_path, instance_filter *accepts, const void *context,
-                       char out[INSTANCE_PATH_MAX])
+bool instance_find(const char *config_path, instance_filter *accepts, const void *context,
+                   char out[INSTANCE_PATH_MAX])
 {
     char pattern[INSTANCE_PATH_MAX];
     const char *slash = strrchr(config_path, '/');
@@ -77,14 +75,15 @@ static bool has_role(const struct gm_config *other, const void *context)
 bool instance_find_interface(const char *config_path, const char *name, enum gm_role role,
                              char out[INSTANCE_PATH_MAX])
 {
-    return find_other(config_path, has_role, &(struct role_search){name, role}, out);
+    return instance_find(config_path, has_role, &(struct role_search){name, role}, out);
 }
 
 bool instance_free_tun(const char *config_path, char out[GM_DEVICE_MAX])
 {
     char user[INSTANCE_PATH_MAX];
     for (unsigned number = 1; number < GM_INSTANCE_MAX; number++) {
-        if (!find_other(config_path, has_number, &(struct number_search){.number = (uint8_t)number}, user)) {
+        if (!instance_find(config_path, has_number, &(struct number_search){.number = (uint8_t)number},
+                           user)) {
             snprintf(out, GM_DEVICE_MAX, "gdoi%u", number);
             return true;
         }
@@ -96,5 +95,6 @@ bool instance_find_conflict(const char *config_path, const struct gm_config *con
                             bool (*is_running)(const char *status_socket), char out[INSTANCE_PATH_MAX])
 {
     const struct number_search search = {gm_config_instance(&config->datapath), is_running};
-    return config->datapath.backend != GM_BACKEND_NONE && find_other(config_path, has_number, &search, out);
+    return config->datapath.backend != GM_BACKEND_NONE &&
+           instance_find(config_path, has_number, &search, out);
 }

@@ -16,7 +16,11 @@ enum {
 bool instance_config_path(const char *name, char out[INSTANCE_PATH_MAX]);
 /* True if the paths are equal or lead to one file. */
 bool instance_is_same_file(const char *a, const char *b);
-/* The first "gdoiN" above gdoi0 that no other gm-agent*.conf next to config_path uses. False: none is free. */
+typedef bool instance_filter(const struct gm_config *other, const void *context);
+/* Finds another gm-agent*.conf next to config_path that has a data path, and that the filter accepts. */
+bool instance_find(const char *config_path, instance_filter *accepts, const void *context,
+                   char out[INSTANCE_PATH_MAX]);
+/* The first "gdoiN" above gdoi0 that no such file uses. False: none is free. */
 bool instance_free_tun(const char *config_path, char out[GM_DEVICE_MAX]);
 /* Finds another such file with the same instance number, whose agent is running. */
 bool instance_find_conflict(const char *config_path, const struct gm_config *config,

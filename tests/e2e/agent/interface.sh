@@ -48,6 +48,13 @@ check "concurrent commands lose nothing" [ "$(grep -o '"a[0-9]*"' "$conf" | sort
 install -m 600 <(sed 's/"lan0"/"b20"/' "$conf") "$NETLAB_DIR/gm-agent-red.conf"
 check "another instance's LAN cannot be an uplink" refuses "another instance's LAN.*gm-agent-red.conf" wan b20
 check "but it can be shared" lists 'now listed' lan b20
+netlab_in gm1 ip address add 192.168.33.1/24 dev b19
+sed -i "s|gm1.sock|red.sock|" "$NETLAB_DIR/gm-agent-red.conf" # That instance has no stored ACL.
+conf=$NETLAB_DIR/gm-agent-red.conf
+ln -s gm1.conf "$NETLAB_DIR/gm-agent.conf"
+check "a LAN that only another instance's ACL protects is refused" refuses "first run gm-agent -c .*gm-agent.conf interface lan b19" lan b19
+rm "$NETLAB_DIR/gm-agent.conf"
+conf=$NETLAB_DIR/gm1.conf
 
 use_backend auto 1
 for n in {1..6}; do agent interface wan "b$n" > /dev/null; done
