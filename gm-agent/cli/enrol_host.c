@@ -122,16 +122,6 @@ static bool require_both_lists(const struct enrol_site *site, const struct enrol
     return false;
 }
 
-/* True if the hosts could be on a port that has no address yet, or on a guest bridge that is in use. */
-static bool may_have_other_lan()
-{
-    for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
-         link++)
-        if (link->holds_guests && link->running)
-            return true;
-    return routes.has_bare_port;
-}
-
 static bool has_room_for_hosts(const struct topology_link *link)
 {
     constexpr unsigned link_host_bits = 2; /* as in a /30 */
@@ -148,7 +138,7 @@ static bool is_certainly_the_lan(const struct enrol_site *site, const struct enr
 {
     const struct topology_link *link = open->count == 1 ? topology_find(&topology, open->names[0]) : nullptr;
     return link != nullptr && link->role == LINK_STUB && strcmp(link->name, site->device) != 0 &&
-           has_room_for_hosts(link) && !may_have_other_lan();
+           has_room_for_hosts(link) && !routes.may_have_other_lan;
 }
 
 bool enrol_host_list_interfaces(struct enrol_job *job)

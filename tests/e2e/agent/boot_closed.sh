@@ -22,7 +22,7 @@ ping_h2 > /dev/null
 netlab_stop open INT
 check "a router without an agent forwards in clear" [ "$(in_clear open)" -gt 0 ]
 
-mv "$(netlab_psk)" "$NETLAB_DIR/lost"
+mv "$NETLAB_DIR/psk" "$NETLAB_DIR/lost"
 check "gm-agent close works although the key file is missing" close_branch
 check "it has installed the guard" rules
 mv "$NETLAB_DIR/lost" "$NETLAB_DIR/psk"

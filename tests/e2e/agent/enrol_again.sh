@@ -8,7 +8,7 @@ E2E=qea
 
 netlab_up 1 1
 netlab_psk > /dev/null
-netlab_ksd_conf 1
+NETLAB_CROWD=192.168.13.1/32 netlab_ksd_conf 1
 sed -i 's|policy = (|& { src = "10.0.0.0/8"; dst = "10.0.0.0/8"; },|' "$NETLAB_DIR/ksd1.conf"
 sed -i 's/^ *listen = "10.1.11.2";/listen = "0.0.0.0"; advertise = "10.1.11.2";/' "$NETLAB_DIR/ksd1.conf"
 echo 'cluster = { listen = "0.0.0.0"; advertise = "127.0.0.1"; };' >> "$NETLAB_DIR/ksd1.conf"

@@ -33,7 +33,7 @@ check "a repetition still asks for the restart" lists 'already listed.*SIGUSR2' 
 netlab_stop gm1
 netlab_start_gm 1
 check "the restarted agent serves the LAN" netlab_wait 20 reach vlan
-check "a repetition then has nothing to do" lists 'already listed[^S]*$' lan lan1
+check "a repetition then has nothing to do" output_lacks restart agent interface lan lan1
 
 check "a missing interface is refused" refuses 'no such interface' lan lan9
 check "so is an alias" refuses 'an alias cannot be listed' lan lan0:1
