@@ -69,7 +69,7 @@ static void pass_uplink_networks(struct nft_batch *b, const struct guard_input *
     for (size_t i = 0; i < in->topology->address_count; i++) {
         const struct topology_address *address = &in->topology->addresses[i];
         const struct topology_link *link = &in->topology->links[address->link];
-        if (address->local.family != guard_family(b) || !topology_is_uplink(link))
+        if (address->local.family != guard_family(b) || topology_is_local(link))
             continue;
         nft_rule_begin(b, escaping);
         guard_match_network(b, &address->network, true);

@@ -25,6 +25,12 @@ netlab_link gm1 lan1 192.168.23.1/24 vlan eth0 192.168.23.10/24
 netlab_in vlan ip route add default via 192.168.23.1
 netlab_in wan ip route add 192.168.23.0/24 via 10.1.13.2
 check "nothing protected passes a new interface" eval '! reach vlan'
+netlab_link wan backup 10.2.13.1/24 gm1 backup 10.2.13.2/24
+guard_lists() { netlab_in gm1 nft list "$1" ip quorate_gdoi0_guard "$2" | grep "$3"; } # KIND NAME PATTERN
+require "the agent sees an uplink that has no routes yet" netlab_wait 10 guard_lists set own 10.2.13.2
+netlab_in gm1 ping -nq -c 1 -W 0.2 -I 10.2.13.2 192.168.14.10 > /dev/null 2>&1
+check "its address cannot escape the ACL" guard_lists counter drop_source 'packets [1-9]'
+netlab_in gm1 ip link delete backup
 
 check "the command lists it, and says how to restart without systemd" lists 'now listed in datapath.lan.*SIGUSR2' lan lan1
 check "comments are kept" grep -F 'lan = [ "lan0", "lan1" /* office */ ]' "$conf"
