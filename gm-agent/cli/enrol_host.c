@@ -45,13 +45,30 @@ static void read_topology(const struct enrol_site *site)
     router_read_routes(&topology, &routes, &config);
 }
 
+static bool has_default_route(const struct topology_link *link)
+{
+    return link->has_default[0] || link->has_default[1];
+}
+
+/* Beside a WAN with only specific routes, a default route is the Internet line. A closed branch would block that line
+ * if it were listed. */
+static bool wan_uses_default_route(const struct enrol_site *site)
+{
+    for (size_t i = 0; i < site->wan.count; i++) {
+        const struct topology_link *link = topology_find(&topology, site->wan.names[i]);
+        if (link != nullptr && has_default_route(link))
+            return true;
+    }
+    return site->wan.count == 0;
+}
+
 /* Routes can show that an interface is an uplink, because that role grants nothing. An unnumbered one has routes but
  * no address, and leaves the member's address to a loopback interface. */
-static bool is_uplink(const struct enrol_job *job, const struct topology_link *link,
+static bool is_uplink(const struct enrol_job *job, const struct topology_link *link, bool is_default_wanted,
                       bool is_unnumbered_wanted)
 {
     char other[INSTANCE_PATH_MAX];
-    return link->has_default[0] || link->has_default[1] || (is_unnumbered_wanted && !link->has_address) ||
+    return (is_default_wanted && has_default_route(link)) || (is_unnumbered_wanted && !link->has_address) ||
            instance_find_interface(job->config_path, link->name, GM_ROLE_WAN, other);
 }
 
@@ -72,9 +89,10 @@ static bool find_uplinks(struct enrol_job *job)
     bool fits = true;
     if (site->wan.count == 0 && !is_unnumbered_wanted && is_enrolled_on_uplink(site))
         fits = enrol_names_add(&site->wan, site->device);
+    const bool is_default_wanted = wan_uses_default_route(site);
     for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
          link++)
-        if (fits && is_unlisted(link) && is_uplink(job, link, is_unnumbered_wanted))
+        if (fits && is_unlisted(link) && is_uplink(job, link, is_default_wanted, is_unnumbered_wanted))
             fits = enrol_names_add(&site->wan, link->name);
     read_topology(site);
     return fits;
@@ -152,7 +170,7 @@ bool enrol_host_list_interfaces(struct enrol_job *job)
     bool fits = find_uplinks(job), is_interactive = confirm_is_interactive();
     for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
          link++) {
-        if (!fits || !needs_entry(link) || enrol_names_has(&site->wan, link->name))
+        if (!fits || !needs_entry(link) || has_default_route(link) || enrol_names_has(&site->wan, link->name))
             continue;
         if (site->lan.count == 0 ||
             !instance_find_interface(job->config_path, link->name, GM_ROLE_LAN, other))
@@ -179,7 +197,12 @@ void enrol_host_print_unlisted(const char *config_path, const struct gm_config *
     router_read_topology(&topology, &config->datapath);
     for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
          link++)
-        if (needs_entry(link) && !instance_find_interface(config_path, link->name, GM_ROLE_LAN, other))
+        if (needs_entry(link) && has_default_route(link))
+            printf("Not listed: %s is an uplink whose unprotected traffic also passes while the branch is "
+                   "closed. "
+                   "If it is a WAN of the group, run \"%s interface wan %s\".\n",
+                   link->name, command, link->name);
+        else if (needs_entry(link) && !instance_find_interface(config_path, link->name, GM_ROLE_LAN, other))
             printf("Not listed: %s is blocked for protected cleartext. If it is a LAN, run \"%s interface "
                    "lan %s\"; "
                    "otherwise, run \"%s interface wan %s\".\n",

@@ -90,6 +90,9 @@ at 'link add vrrp0 link lan0 type macvlan; address add 192.168.13.254/24 dev vrr
 check "a default route makes an uplink; aliases, guest bridges and macvlans need no entry" writes 'wan = [ "wan0", "wan1" ]; lan = [ "lan0" ];'
 check "so none is named" output_lacks 'Not listed' cat "$out"
 check "the site address is on the LAN, although that is down" grep -F 'site_address = [ "192.168.13.1" ];' "$conf"
+at 'route add 10.1.0.0/16 via 10.1.13.1; route delete default dev wan0'
+check "beside a WAN with specific routes, the Internet line is not listed" writes 'wan = "wan0"; lan = [ "lan0" ];'
+check "but named" grep 'Not listed: wan1 is an uplink .*interface wan wan1' "$out"
 netlab_in wan sysctl -qw net.ipv6.conf.gm1.disable_ipv6=0
 netlab_in gm1 sysctl -qw net.ipv6.conf.wan0.disable_ipv6=0
 netlab_in wan ip address add fe80::1/64 dev gm1 nodad
