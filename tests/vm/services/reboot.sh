@@ -51,5 +51,7 @@ nft flush ruleset
 check "cleartext from the WAN does not reach the LAN, even without the guard" prints 0 cleartext_arrivals
 check_captures
 sysctl -qw net.ipv4.ip_forward=1
-check "it would with forwarding enabled" prints 3 cleartext_arrivals
+check "with forwarding enabled, the stopped agent's policies still block it" prints 0 cleartext_arrivals
+ip xfrm policy flush
+check "it would arrive without them" prints 3 cleartext_arrivals
 branch_end
