@@ -1,5 +1,6 @@
 /* check_uplinks.c - checks the interfaces, and the routes through the uplinks. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "gm-agent/check/subjects.h"
 #include "gm-agent/datapath/kernel/xfrm_site.h"
@@ -75,6 +76,24 @@ static void check_unlisted(const struct check *check)
                 check, check->router.sends_cleartext ? FINDING_UNLISTED_LAN : FINDING_UNLISTED_ROUTER, link);
 }
 
+/* Returns the uplink that the flow takes from a LAN, or from a network behind one, or NULL. */
+static const struct topology_link *uplink_of_hosts(const struct check *check, const struct selector *flow)
+{
+    constexpr size_t lan_route_max = 16; /* Each costs a route lookup. */
+    const struct topology *topology = check->router.topology;
+    const struct lan_routes *routes = check->router.lan_routes;
+    const struct topology_link *link =
+        check_link_to(check, topology_lan_address(topology, &flow->src), &flow->dst.addr);
+    for (size_t i = 0; link == nullptr && routes != nullptr && i < MIN(routes->count, lan_route_max); i++) {
+        const struct route_query query = {routes->networks[i].addr, flow->dst.addr,
+                                          .iif = routes->indexes[i]};
+        struct table_route route;
+        if (query.src.family == AF_INET && check->facts->find_route(&query, &route))
+            link = topology_find_index(topology, route.index);
+    }
+    return link != nullptr && topology_is_uplink(link) ? link : nullptr;
+}
+
 /* With "xfrm", inbound ESP is addressed to the router when its source is checked. A policy rule for the LAN then
  * does not lead past a blackhole route. */
 static void check_rejects(const struct check *check)
@@ -88,10 +107,9 @@ static void check_rejects(const struct check *check)
                              &(struct selector){.src.addr.family = AF_INET, .dst = topology->rejects[i]},
                              &flow))
             continue;
-        const struct topology_link *link =
-            check_link_to(check, topology_lan_address(topology, &flow.src), &flow.dst.addr);
-        if (link != nullptr && topology_is_uplink(link) &&
-            check_link_to(check, own, &flow.dst.addr) == nullptr && check_rp_filter(check, link->name) > '0')
+        const struct topology_link *link = uplink_of_hosts(check, &flow);
+        if (link != nullptr && check_link_to(check, own, &flow.dst.addr) == nullptr &&
+            check_rp_filter(check, link->name) > '0')
             finding_add(check->out, FINDING_RP_FILTER_REJECT_ROUTE,
                         "rp_filter drops ESP from %s, to which only the LAN has a route: set it to 0 for %s "
                         "and for all",
