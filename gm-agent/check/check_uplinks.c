@@ -82,8 +82,10 @@ static const struct topology_link *uplink_of_hosts(const struct check *check, co
     constexpr size_t lan_route_max = 16; /* Each costs a route lookup. */
     const struct topology *topology = check->router.topology;
     const struct lan_routes *routes = check->router.lan_routes;
-    const struct topology_link *link =
-        check_link_to(check, topology_lan_address(topology, &flow->src), &flow->dst.addr);
+    const struct addr *source = topology_lan_address(topology, &flow->src);
+    if (source == nullptr) /* The entry may name only some hosts of the LAN. */
+        source = topology_lan_address(topology, &(struct prefix){.addr.family = AF_INET});
+    const struct topology_link *link = check_link_to(check, source, &flow->dst.addr);
     for (size_t i = 0; link == nullptr && routes != nullptr && i < MIN(routes->count, lan_route_max); i++) {
         const struct route_query query = {routes->networks[i].addr, flow->dst.addr,
                                           .iif = routes->indexes[i]};
