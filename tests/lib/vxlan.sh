@@ -50,7 +50,7 @@ vxlan_enrol() {
     local conf=$NETLAB_DIR/gm$1.conf printed
     printed=$(vxlan_run ks1 "$(vxlan_block 5 | sed "s/13/$((12 + $1))/")") && [[ $printed =~ qe1[^\ ]+ ]] || return 1
     vxlan_run "gm$1" "$(vxlan_block 6 | sed "s#qe1\.\.\.#${BASH_REMATCH[0]}#; s#--start#--backend $2#; s#gm-agent#& -c $conf#")" |
-        grep 'WAN: overlay0 wan0; LAN: lan0' || return 1
+        grep 'WAN: overlay0; LAN: lan0' || return 1
     sed -i "s|/run/quorate/gm-agent.sock|$NETLAB_DIR/gm$1.sock|" "$conf"
     echo "state_file = \"$NETLAB_DIR/gm$1.state\";" >> "$conf"
     netlab_start_gm "$1"
