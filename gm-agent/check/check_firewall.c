@@ -94,8 +94,7 @@ static void check_uplink(const struct check *check, const char *uplink)
 /* The firewall must admit traffic only while no listed uplink has a route. Its drop rules matter at any time. */
 static void check_unlisted(const struct check *check, const struct topology_link *link)
 {
-    if ((link->has_default[0] || link->has_default[1]) &&
-        !topology_has_routes(check->router.topology, LINK_WAN))
+    if (topology_has_default(link) && !topology_has_routes(check->router.topology, LINK_WAN))
         check_uplink(check, link->name);
     else
         for (size_t i = 0; i < check->router.config->lan_count; i++)

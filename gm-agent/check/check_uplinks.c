@@ -158,7 +158,7 @@ void check_interfaces(const struct check *check)
         const struct topology_link *link =
             &check->router.topology->links[check->router.topology->addresses[i].link];
         if (config->enable_forwarding && (link->role == LINK_STUB || link->role == LINK_TRANSIT) &&
-            !(link->has_default[0] || link->has_default[1]) && !link->loopback && !link->on_lan &&
+            !topology_has_default(link) && !link->loopback && !link->on_lan &&
             facts_device(check->facts, link->name)->forwarding == '0')
             finding_add(
                 check->out, FINDING_UNLISTED_GETS_FORWARDING,

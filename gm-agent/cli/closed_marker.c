@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/ignore.h"
+#include "gm-agent/config/directories.h"
 
 #define CONFIG_DIRECTORY "/etc/quorate"
 
@@ -21,13 +22,10 @@ static int held_marker = -1; /* The running agent's marker. */
 /* Returns false if the configuration has no markers. */
 static bool marker_path(const char *config_path, enum marker_owner owner, char out[PATH_MAX])
 {
-    const char *slash = strrchr(config_path, '/'), *name = slash != NULL ? slash + 1 : config_path;
-    struct stat given, standard, network;
-    snprintf(out, PATH_MAX, CONFIG_DIRECTORY "/%s", name);
-    if (stat(config_path, &given) != 0 || stat(out, &standard) != 0 || given.st_dev != standard.st_dev ||
-        given.st_ino != standard.st_ino)
+    struct stat network;
+    if (!directories_is_standard_config(config_path))
         return false;
-    snprintf(out, PATH_MAX, "%s/%s.%ju.closed", directories[owner], name,
+    snprintf(out, PATH_MAX, "%s/%s.%ju.closed", directories[owner], basename(config_path),
              stat("/proc/self/ns/net", &network) == 0 ? (uintmax_t)network.st_ino : 0);
     return true;
 }

@@ -45,18 +45,13 @@ static void read_topology(const struct enrol_site *site)
     router_read_routes(&topology, &routes, &config);
 }
 
-static bool has_default_route(const struct topology_link *link)
-{
-    return link->has_default[0] || link->has_default[1];
-}
-
 /* Beside a WAN with only specific routes, a default route is the Internet line. A closed branch would block that line
  * if it were listed. */
 static bool wan_uses_default_route(const struct enrol_site *site)
 {
     for (size_t i = 0; i < site->wan.count; i++) {
         const struct topology_link *link = topology_find(&topology, site->wan.names[i]);
-        if (link != nullptr && has_default_route(link))
+        if (link != nullptr && topology_has_default(link))
             return true;
     }
     return site->wan.count == 0;
@@ -68,7 +63,8 @@ static bool is_uplink(const struct enrol_job *job, const struct topology_link *l
                       bool is_unnumbered_wanted)
 {
     char other[INSTANCE_PATH_MAX];
-    return (is_default_wanted && has_default_route(link)) || (is_unnumbered_wanted && !link->has_address) ||
+    return (is_default_wanted && topology_has_default(link)) ||
+           (is_unnumbered_wanted && !link->has_address) ||
            instance_find_interface(job->config_path, link->name, GM_ROLE_WAN, other);
 }
 
@@ -142,10 +138,9 @@ static bool require_both_lists(const struct enrol_site *site, const struct enrol
 
 static bool has_room_for_hosts(const struct topology_link *link)
 {
-    constexpr unsigned link_host_bits = 2; /* as in a /30 */
     for (const struct topology_address *a = topology.addresses;
          a < topology.addresses + topology.address_count; a++)
-        if (&topology.links[a->link] == link && a->network.bits + link_host_bits < 8 * addr_len(&a->local))
+        if (&topology.links[a->link] == link && site_choice_has_hosts(a))
             return true;
     return false;
 }
@@ -170,7 +165,8 @@ bool enrol_host_list_interfaces(struct enrol_job *job)
     bool fits = find_uplinks(job), is_interactive = confirm_is_interactive();
     for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
          link++) {
-        if (!fits || !needs_entry(link) || has_default_route(link) || enrol_names_has(&site->wan, link->name))
+        if (!fits || !needs_entry(link) || topology_has_default(link) ||
+            enrol_names_has(&site->wan, link->name))
             continue;
         if (site->lan.count == 0 ||
             !instance_find_interface(job->config_path, link->name, GM_ROLE_LAN, other))
@@ -197,7 +193,7 @@ void enrol_host_print_unlisted(const char *config_path, const struct gm_config *
     router_read_topology(&topology, &config->datapath);
     for (const struct topology_link *link = topology.links; link < topology.links + topology.link_count;
          link++)
-        if (needs_entry(link) && has_default_route(link))
+        if (needs_entry(link) && topology_has_default(link))
             printf("Not listed: %s is an uplink whose unprotected traffic also passes while the branch is "
                    "closed. "
                    "If it is a WAN of the group, run \"%s interface wan %s\".\n",

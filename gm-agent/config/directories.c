@@ -39,15 +39,20 @@ void directories_create(const struct gm_config *config)
     directories_create_for(config->datapath.counter_file);
 }
 
+bool directories_is_standard_config(const char *config_path)
+{
+    char standard_path[PATH_MAX];
+    struct stat given, found;
+    snprintf(standard_path, sizeof(standard_path), "/etc/quorate/%s", basename(config_path));
+    return stat(config_path, &given) == 0 && stat(standard_path, &found) == 0 &&
+           given.st_dev == found.st_dev && given.st_ino == found.st_ino;
+}
+
 void directories_default_socket(struct gm_config *config, const char *config_path)
 {
     static const char suffix[] = ".conf";
-    char standard_path[PATH_MAX];
-    struct stat given, found;
     const char *name = basename(config_path);
-    snprintf(standard_path, sizeof(standard_path), "/etc/quorate/%s", name);
-    if (fnmatch("gm-agent*.conf", name, 0) == 0 && stat(config_path, &given) == 0 &&
-        stat(standard_path, &found) == 0 && given.st_dev == found.st_dev && given.st_ino == found.st_ino)
+    if (fnmatch("gm-agent*.conf", name, 0) == 0 && directories_is_standard_config(config_path))
         snprintf(config->status_socket, sizeof(config->status_socket), "/run/quorate/%.*s.sock",
                  (int)(strlen(name) - strlen(suffix)), name);
 }

@@ -14,6 +14,9 @@ void directories_create_for(const char *file);
 /* The same for each file that a running agent writes. */
 void directories_create(const struct gm_config *config);
 
+/* True if the path leads to the file of the same name in /etc/quorate. */
+bool directories_is_standard_config(const char *config_path);
+
 /* Sets config->status_socket to the path that enrolment writes, if the file is an instance's in /etc/quorate. */
 void directories_default_socket(struct gm_config *config, const char *config_path);
 

@@ -78,7 +78,7 @@ void backend_facts_update(struct backend_facts *facts, const struct datapath_sta
         facts->offload[i] |= xfrm_try_has_offload(families[i]);
     for (size_t i = 0; facts->history == GM_HISTORY_OLDER && i < state->topology->link_count; i++)
         if (state->topology->links[i].role == LINK_TRANSIT &&
-            (state->topology->links[i].has_default[0] || state->topology->links[i].has_default[1]))
+            topology_has_default(&state->topology->links[i]))
             facts->history = GM_HISTORY_KEEP_USER;
     /* Such keys change their format when the group's last agent is upgraded, without any policy change. */
     for (size_t i = 0; facts->history == GM_HISTORY_OLDER && i < state->in_count; i++)

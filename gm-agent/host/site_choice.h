@@ -24,6 +24,8 @@ enum site_rank {
 
 typedef bool site_filter(const struct topology_address *address, enum site_rank rank, const void *context);
 
+/* False if its network is only a link between routers, such as a /30. */
+bool site_choice_has_hosts(const struct topology_address *address);
 enum site_rank site_choice_rank(const struct topology *topology, const struct topology_address *address);
 /* Returns the best address of the family that the filter accepts, or NULL. */
 const struct topology_address *site_choice_find(const struct topology *topology, uint8_t family,

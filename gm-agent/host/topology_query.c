@@ -45,8 +45,7 @@ bool topology_trusts_lan(const struct topology *topology, const char *name)
 
 bool topology_may_be_forgotten_lan(const struct topology_link *link)
 {
-    return link->role != LINK_WAN && !topology_is_local(link) && !link->has_default[0] &&
-           !link->has_default[1];
+    return link->role != LINK_WAN && !topology_is_local(link) && !topology_has_default(link);
 }
 
 bool topology_is_uplink_source(const struct topology *topology, const struct topology_address *address)

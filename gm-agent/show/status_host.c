@@ -33,7 +33,7 @@ static void add_interface(FILE *f, const struct topology *topology, size_t index
          a < topology->addresses + topology->address_count; a++)
         if (a->link == index)
             fprintf(f, " %s/%u", addr_format(&a->local, text), a->network.bits);
-    fputs(link->has_default[0] || link->has_default[1] ? ", default route\n" : "\n", f);
+    fputs(topology_has_default(link) ? ", default route\n" : "\n", f);
 }
 
 void status_host(FILE *f, const struct status_view *view)
