@@ -119,8 +119,11 @@ check "listing it restarts the service" ends_with 0 '^Restarted gm-agent' 'gm-ag
 check "the agent then uses the list" netlab_wait 10 ends_with 0 'Additional uplink: inet0' 'gm-agent show crypto ipsec sa'
 check "a repetition does not restart it" output_lacks Restarted booted gm-agent interface wan inet0
 booted sh -c 'ip link del inet0; sed -i "s/, .inet0.//" /etc/quorate/gm-agent.conf'
+# The service stays in its start phase until it is restarted with the new interface.
 booted sh -ec 'ip link add extra0 type veth peer name extra1; mkdir /run/systemd/system/gm-agent.service.d
-    printf "[Service]\nExecStartPost=sleep 3\n" > /run/systemd/system/gm-agent.service.d/slow.conf; systemctl daemon-reload; systemctl restart --no-block gm-agent'
+    printf "[Service]\nExecStartPost=sh -c \"grep -q extra0 /etc/quorate/gm-agent.conf || exec tail -f /dev/null\"\n" \
+        > /run/systemd/system/gm-agent.service.d/hold.conf
+    systemctl daemon-reload; systemctl restart --no-block gm-agent'
 require "the service is starting" netlab_wait 10 ends_with 0 start-post 'systemctl show --property=SubState gm-agent'
 check "a command during a restart takes effect too" ends_with 0 '^Restarted gm-agent' 'gm-agent interface lan extra0'
 booted sh -c 'rm -r /run/systemd/system/gm-agent.service.d; sed -i "s/, .extra0.//" /etc/quorate/gm-agent.conf'
